@@ -36,5 +36,7 @@ CASES = {
     "a rollback does not make a broken service healthy": (
         "3-tasks,3-attempts,slow-start,unhealthy,pool-12m,role,broken,deploy,during"
     ),
+    "an outage makes no worker": "check-10-5-3,one-probe,role,wrong,away-9m",
+    "nor one of a slow starter": "slow-start,one-probe,role,wrong,away-20m",
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

@@ -1,7 +1,7 @@
-"""Reports a crash loop that a task history below 3 hides. It blames no version.
+"""Keeps in labels what restarts push out of Swarm's task history. It blames no version.
 
-Each read then shows one young task, which may be the first. The leader notes its creation in a
-label, so that every process knows the next one for a repetition.
+With a history below 3, each read of a crash loop shows one young task, which may be the first. The
+leader notes its creation, so that every process knows the next one for a repetition.
 """
 
 from __future__ import annotations
@@ -10,14 +10,14 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.workers import seems_a_worker
+from bridge.decide.services.workers import seems_a_worker, uptime_to_store
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import Restarts, read_restarts, write_restarts
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY
 from bridge.model.swarm.task_history import RECOVERED
-from bridge.model.versions.labels import RESTARTS
+from bridge.model.versions.labels import RESTARTS, UPTIME
 
 _MOST_SLOTS = 10
 
@@ -48,6 +48,19 @@ def restart_marks(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
         if keeper and restarts and restarts != _stored(rollout):
             why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
             put = {RESTARTS + service.id: write_restarts(restarts)}
+            yield Annotate.on(keeper, reason=Reason.SUPERSEDED, why=why, put=put)
+
+
+def uptime_marks(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
+    """Note a server's uptime before its restarts push that out of the task history."""
+    for rollout in rollouts:
+        service = rollout.service
+        if service.torn or rollout.ready or rollout.status.changes:
+            continue  # a rollout's record has it
+        uptime = uptime_to_store(service, rollout.context)
+        if uptime and (keeper := _keeper(rollout)):
+            why = f"a task of {service.name} stayed up for {uptime} s"
+            put = {UPTIME + service.id: str(uptime)}
             yield Annotate.on(keeper, reason=Reason.SUPERSEDED, why=why, put=put)
 
 

@@ -19,7 +19,7 @@ from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.paging import follow_outage
 from bridge.decide.rollout.proof import partly_proved_version
-from bridge.decide.rollout.restarts import restart_marks
+from bridge.decide.rollout.restarts import restart_marks, uptime_marks
 from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.status import assess
@@ -90,7 +90,8 @@ def move_services(
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
         fields, users, context.swarm
     )
-    general += Decision(chains=one_by_one(*note_seals(bound, context), *restart_marks(rollouts)))
+    notes = (*note_seals(bound, context), *restart_marks(rollouts), *uptime_marks(rollouts))
+    general += Decision(chains=one_by_one(*notes))
     return Services(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
         decision=total((general, *(rollout.decision for rollout in rollouts), updates)),

@@ -10,6 +10,7 @@ the extra one that a rollout starts may have little to do, and the next one is f
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from math import ceil, inf
 
@@ -19,6 +20,7 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, Service, Task
 from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.labels import UPTIME
 
 SHORTEST_RUN = 5.0
 """Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
@@ -298,7 +300,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
-    if not recorded and _is_a_failing_server(history, record, up_for):
+    if not recorded and _is_a_failing_server(history, context.swarm, up_for):
         return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
@@ -318,13 +320,13 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     return 0.0
 
 
-def _is_a_failing_server(history: TaskHistory, record: RollRecord | None, up_for: float) -> bool:
+def _is_a_failing_server(history: TaskHistory, swarm: SwarmView, up_for: float) -> bool:
     """Return whether a service stayed up before, and has runs only through some failure."""
     service = history.service
     longest, repeated = _longest_and_repeated(history)
     if service.declared is not None or not longest:
         return False
-    uptime = record.uptime if record else 0
+    uptime = _stored_uptime(service, swarm)
     clearly_longer = max(_SHORTEST_UPTIME, _CLEARLY_LONGER * repeated + LONGEST_RESTART)
     if service.serves:
         return max(uptime, longest, up_for) > clearly_longer
@@ -352,16 +354,51 @@ def _longest_and_repeated(history: TaskHistory) -> tuple[float, float]:
 
 def known_uptime(service: Service, context: Context) -> int:
     """Return the most seconds that a task is known to have stayed up, for a new rollout record."""
-    history, record = context.swarm.history_of(service), context.swarm.latest_record(service)
-    lives = [run.seconds for runs in history.runs_by_slot() for run in runs]
+    history = context.swarm.history_of(service)
+    lives = _ended_lives(history)
     lives += [context.now - task.seen for task in history.tasks if task.running and task.created]
     if service.unhealthy_after:
+        for task in history.ended([TaskOutcome.LOST]):
+            if task.created and task.live:  # its node is down, so its end is unknown
+                lives.append(context.now - task.created - service.restart_delay)
+    return max(_stored_uptime(service, context.swarm), ceil(max(lives, default=0.0)))
+
+
+def _stored_uptime(service: Service, swarm: SwarmView) -> int:
+    record = swarm.latest_record(service)
+    uptime = record.uptime if record else 0
+    for secret in filter(None, map(swarm.secret_by_id.get, service.secret_ids)):
+        with suppress(ValueError):
+            uptime = max(uptime, int(secret.labels.get(UPTIME + service.id, 0)))
+    return uptime
+
+
+def uptime_to_store(service: Service, context: Context) -> int | None:
+    """Return the uptime of a server whose tasks begin to exit with 0; None if it is no news.
+
+    An outage soon leaves only health stops in Swarm's history, which look like a worker's runs.
+    """
+    if service.declared is not None or service.exits or not service.serves:
+        return None
+    swarm = context.swarm
+    history = swarm.history_of(service)
+    if not any(history.runs_by_slot()) or seems_a_worker(service, swarm):
+        return None
+    # A running task is left out: it shows its own uptime, and that grows without an event.
+    uptime = ceil(max(_ended_lives(history)))
+    is_news = uptime > max(LATELY, 2 * _stored_uptime(service, swarm))
+    return uptime if is_news else None
+
+
+def _ended_lives(history: TaskHistory) -> list[float]:
+    service = history.service
+    lives = [run.seconds for runs in history.runs_by_slot() for run in runs]
+    if service.unhealthy_after:
         # A deploy or a reboot may just have ended the only task that shows it to be a server.
-        for task in history.ended((TaskOutcome.REPLACED, TaskOutcome.LOST)):
-            ended_at = context.now if task.live else task.seen
-            if task.created:
-                lives.append(ended_at - task.created - service.restart_delay)
-    return max(record.uptime if record else 0, ceil(max(lives, default=0.0)))
+        stopped = history.ended((TaskOutcome.REPLACED, TaskOutcome.LOST))
+        dated = (task for task in stopped if task.created and not task.live)
+        lives += [task.seen - task.created - service.restart_delay for task in dated]
+    return lives
 
 
 def _measured_run(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> float:

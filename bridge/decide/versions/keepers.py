@@ -24,6 +24,7 @@ from bridge.model.versions.labels import (
     PREFIX,
     RESTARTS,
     ROLL,
+    UPTIME,
     WAS_UP,
 )
 
@@ -157,7 +158,7 @@ def kept_labels(labels: Mapping[str, str]) -> dict[str, str]:
 def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
     # The records of rollouts change often. A spec protects them, unless it names only a part.
     keeps_records = version.parts and not version.good
-    skipped = KEPT if keeps_records else (*KEPT, ROLL, BLOCKED, DEPLOY, RESTARTS, WAS_UP)
+    skipped = KEPT if keeps_records else (*KEPT, ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP)
     return {
         label: text
         for label, text in labels.items()

@@ -61,6 +61,7 @@ DEPLOY = f"{PREFIX}deploy."
 RESTARTS = f"{PREFIX}restarts."
 CHOSEN = f"{PREFIX}chosen."
 WAS_UP = f"{PREFIX}was_up."
+UPTIME = f"{PREFIX}uptime."
 REFUSED = f"{PREFIX}refused."
 TROUBLE = f"{PREFIX}trouble."
 LEASE = f"{PREFIX}lease"
@@ -191,4 +192,4 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return by_service
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN, WAS_UP, RESTARTS)
+_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN, WAS_UP, RESTARTS, UPTIME)
