@@ -42,11 +42,12 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
     service, at = rollout.service, timestamp(rollout.context.now)
     latest = latest_block(rollout)
     run = usual_run(service, rollout.context, measure=_shows_usual_behaviour(rollout))
+    uptime = 0 if run else known_uptime(service, rollout.context)
     for binding in rollout.ready:
         version = binding.wanted
         if version is None:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
-        record = _new_record(rollout, binding, version, run)
+        record = _new_record(rollout, binding, version, run, uptime)
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **was_up_mark(rollout, binding)}
@@ -103,7 +104,7 @@ def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> 
 
 
 def _new_record(
-    rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float
+    rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float, uptime: int
 ) -> RollRecord:
     """Return a new record, which inherits the baseline of an unproven rollout that it replaces."""
     service, swarm = rollout.service, rollout.context.swarm
@@ -121,7 +122,7 @@ def _new_record(
         baked=version.has_baked(service.id),
         run=run,
         longest_run=longest_run(service, swarm) if run else 0.0,
-        uptime=0 if run else known_uptime(service, rollout.context),
+        uptime=uptime,
         scaled_from=service.count if rollout.reruns else count_before_scaling(service, swarm),
     )
     if binding.is_rollback:
