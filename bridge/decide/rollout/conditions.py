@@ -28,8 +28,8 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Service
-from bridge.model.swarm.task_history import CRASHES, RECOVERED
+from bridge.model.swarm.service import LATELY, MOVING, Service
+from bridge.model.swarm.task_history import CRASHES, RECOVERED, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import moment
@@ -176,11 +176,24 @@ def _report_wait_without_tasks(rollout: ServiceRollout) -> None:
     if any(task.running and not task.lost for task in rollout.observed.tasks):
         return
     for version in _awaited_candidates(rollout):
-        due_at = version.created + RECOVERED
+        due_at = max(version.created, _last_up_at(rollout, version)) + RECOVERED
         rollout.wake.append(due_at)
         if due_at <= rollout.context.now and outlook_of(rollout, version.secret) != Outlook.STUCK:
             reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
             rollout.report(version.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
+
+
+def _last_up_at(rollout: ServiceRollout, version: SecretVersion) -> float:
+    """Return when an update stopped the last task that had probably come up; 0 without one."""
+    if not rollout.service.stops_first:
+        return 0.0  # such an update stops no task before its successor is up
+    ends = [0.0]
+    for task in rollout.history.ended([TaskOutcome.REPLACED]):
+        is_timed = version.id in task.secret_ids and was_up_at(version, rollout.service.id)
+        # ``paging`` reports a task of the bridge's own update that has not come up.
+        if is_timed or task.seen - task.created >= LATELY:
+            ends.append(task.seen)
+    return max(ends)
 
 
 def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
