@@ -27,7 +27,6 @@ CASES = {
     "a deploy does not make a broken service healthy": (
         "global,rollback,3-attempts,check-30-30-3,one-probe,pool,leak,broken,deploys,during,forces"
     ),
-    "a failing restart holds no version": "3-tasks,check-10-5-3,pool,revoked,force",
     "all secrets share the retry after a failed release": (
         "3-tasks,start-first,3-attempts,check-10-5-3,pool,role,revoked,second-key-revoked,"
         "release,during"

@@ -30,3 +30,22 @@ def test_status_confirms_no_version_that_swarms_rollback_has_brought():
 
     assert {task.values[0] for task in day.record.second("api", 700).tasks} == {"db2"}
     assert not list(true_status(day.record))
+
+
+def test_rotation_after_a_failed_restart_leaves_the_last_working_task():
+    row = Row.named("3-tasks,pool")
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    day.bridge.vault.leases.database_away = True
+    day.stack.force()
+    day.run_until(60)
+
+    assert all(second.works for second in day.record.seconds["api"]), day.record.timeline
+
+
+def test_status_raises_no_alarm_for_a_healthy_release_during_the_proof():
+    row = Row.named("check-30-30-3,release,after-100s")
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    day.run_until(150)
+
+    assert not day.record.second("api", 150).runs
+    assert day.bridge.status()[0] == 0

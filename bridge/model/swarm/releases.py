@@ -1,8 +1,8 @@
 """Recognises a release whose tasks fail, while tasks of the former release still run.
 
-A release is any change of the task template but the bridge's own and `--force`. Swarm pauses such
-an update, and any write of the service resumes it: that stops another healthy task, and replaces
-the previous spec, which `docker service rollback` needs.
+A release is any change of the task template but the bridge's own. Swarm pauses such an update, and
+any write of the service resumes it: that stops another healthy task, and replaces the previous
+spec, which `docker service rollback` needs.
 """
 
 from __future__ import annotations

@@ -374,7 +374,6 @@ class Task:
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
         release: Fingerprint of its copy of the Spec, see ``release_of``.
-        force_count: The counter of ``--force`` in that copy, which is no part of the release.
     """
 
     id: str
@@ -394,7 +393,6 @@ class Task:
     exit_code: int = 0
     on_paused_node: bool = False
     release: str = ""
-    force_count: int = 0
 
     @property
     def place(self) -> tuple[int, str]:
@@ -402,9 +400,7 @@ class Task:
         return self.slot, "" if self.slot else self.node
 
     def has_spec_of(self, other: Task) -> bool:
-        """Return whether two tasks have the same secrets, release and count of ``--force``."""
-        if self.force_count != other.force_count:
-            return False
+        """Return whether two tasks have the same secrets and the same release."""
         return self.secret_ids == other.secret_ids and self.release == other.release
 
     @property

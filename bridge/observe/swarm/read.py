@@ -586,8 +586,7 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
     Args:
         node_ids: Ids of all nodes; None if some are not known.
     """
-    spec = raw.get("Spec") or {}
-    container = spec.get("ContainerSpec") or {}
+    container = (raw.get("Spec") or {}).get("ContainerSpec") or {}
     status = raw["Status"]
     container_status = status.get("ContainerStatus") or {}
     node = _text(raw.get("NodeID") or "")
@@ -606,7 +605,6 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         container=_text(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
-        release=intern(release_of(spec)),  # many tasks share one
-        force_count=spec.get("ForceUpdate", 0),
+        release=intern(release_of(raw.get("Spec") or {})),  # many tasks share one
         created=_seconds(raw.get("CreatedAt")),
     )
