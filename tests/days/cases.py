@@ -32,7 +32,7 @@ CASES = {
         "release,during"
     ),
     "a lost node hides no outage": "start-first,check-30-30-3,unhealthy,wrong,reboot,after-10s",
-    "a rollback does not make a broken service healthy": (
+    "a rollback hides no outage of a broken service": (
         "3-tasks,3-attempts,slow-start,unhealthy,pool-12m,role,broken,deploy,during"
     ),
     "an outage makes no worker": "check-10-5-3,one-probe,role,wrong,away-9m",

@@ -128,9 +128,7 @@ def _new_record(
     if binding.is_rollback:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
         # no file at first, and that fact is kept.
-        # So is the fact that it failed before, for a newer version that interrupts the rollback.
-        was_unhealthy = record.unhealthy or (replaced is not None and replaced.unhealthy)
-        return replace(record, back=inherited != (), unhealthy=was_unhealthy)
+        return replace(record, back=inherited != ())
     if binding.ends_outage or awaits_recovery(binding):
         record = replace(record, unhealthy=binding.ends_outage)
     elif replaced:
