@@ -48,10 +48,6 @@ def _release_meets_a_failure(record):
     return row.event in ("release", "bad-release") and record.failures and is_held
 
 
-def _restart_fails_beside_old_tasks(record):
-    return record.row.event == "force" and record.failures and _all_work_when_helped(record)
-
-
 def _others_restart_doomed_tasks(record):
     row = record.row
     return row.faults > 0 and (record.writes or row.neighbour.startswith("second-key"))
@@ -90,11 +86,6 @@ ACCEPTED = (
         {"no harm": 600},
     ),
     Accepted(
-        "The database goes away after a service has come up on the version, so no other one waits.",
-        lambda record: record.row.event in OUTAGES and record.row.begins.startswith("after"),
-        {"isolation": max(OUTAGES.values())},
-    ),
-    Accepted(
         "Deploys let no task come up, and the alias would give the untried value to others.",
         lambda record: "no deploys" in record.followed,
         {"an end": OPERATOR, "no harm": OPERATOR},
@@ -103,11 +94,6 @@ ACCEPTED = (
         "Tasks fail after a release. An update would take `docker service rollback` away.",
         _release_meets_a_failure,
         {"an end": OPERATOR, "no harm": OPERATOR},
-    ),
-    Accepted(
-        "Tasks fail after `--force`. An update and its rollback could stop the last working ones.",
-        _restart_fails_beside_old_tasks,
-        {"an end": OPERATOR},
     ),
     Accepted(
         "A deploy, `--force` or another secret replaces a task before it has failed.",
