@@ -40,8 +40,8 @@ class VaultAnswers:
     def __init__(self, sources: Sequence[Source], hold_back: float = 0.0) -> None:
         self.down: Unreadable | None = None
         self.retry_after = 0.0
-        self._sources, self._followed = sources, frozenset(sources)
-        self._unanswered = dict.fromkeys(sources, NOT_YET)
+        self._sources = sources
+        self._followed = dict.fromkeys(sources, NOT_YET)
         self._answers: dict[Source, Document | Unreadable] = {}
         self._sent_at: dict[Source, float] = {}
         self._not_before: dict[Source, float] = {}
@@ -71,9 +71,9 @@ class VaultAnswers:
 
     def follow(self, sources: Sequence[Source]) -> None:
         """Change the sources; the answers for remaining ones are kept."""
-        removed = self._followed.difference(sources)
-        self._sources, self._followed, self._cached_view = sources, frozenset(sources), None
-        self._unanswered = dict.fromkeys(sources, NOT_YET)
+        removed = self._followed.keys() - sources
+        self._sources, self._cached_view = sources, None
+        self._followed = dict.fromkeys(sources, NOT_YET)
         for source in removed:
             self._answers.pop(source, None)
             self._sent_at.pop(source, None)
@@ -175,11 +175,11 @@ class VaultAnswers:
 
     def _build_view(self, ahead: float, retry_at: float | None) -> VaultView:
         down = self.down
-        # A merge reuses the keys' hashes, which cost more than the rest of an idle cycle.
-        answers = dict.fromkeys(self._unanswered, down) if down else self._answers
+        # A merge reuses the keys' hashes, which are slow to compute.
+        answers = dict.fromkeys(self._followed, down) if down else self._answers
         return VaultView(
             as_of=self._latest_sent_at + ahead,
-            paths={**self._unanswered, **answers},
+            paths={**self._followed, **answers},
             again=retry_at,
             asked={} if down else {source: at + ahead for source, at in self._sent_at.items()},
         )
