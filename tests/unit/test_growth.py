@@ -19,6 +19,7 @@ from bridge.model.cycle.actions import RollService, TendGeneration
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
+from bridge.model.stored import secret_version
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.labels import GOOD, UNUSED
@@ -170,6 +171,8 @@ def busy(memory: Memory, world: World) -> Memory:
 
 def cost(build: _Build, count: int, step: _Step) -> int:
     """Return the cost of a step with ``count`` secrets, in a cycle after the first."""
+    # Versions that an earlier test keeps alive would spare the small swarm all its parsing.
+    secret_version._CACHE.clear()  # noqa: SLF001
     desired, world = build(count)
     memory = remember(desired, Memory(), world, (), NOW - 1)
     _, world = build(count)  # a fresh view, with empty lookup caches
