@@ -9,7 +9,7 @@ from tests.days.shown import Sidecar
 def test_retry_starts_a_try_after_swarms_own_rollback():
     row = Row.named("rollback,revoked,away-9m")
     day = Day(row, Sidecar(row, checks_reuse=True))
-    while len(day.record.updates) < 3:
+    while len(day.record.updates) < 3 and day.at < day.record.deadline:
         day.pass_second()
     day.run_until(day.at + 25)
     assert len(day.record.updates) == 3
