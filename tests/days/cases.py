@@ -37,5 +37,13 @@ CASES = {
     ),
     "an outage makes no worker": "check-10-5-3,one-probe,role,wrong,away-9m",
     "nor one of a slow starter": "slow-start,one-probe,role,wrong,away-20m",
+    "a restart hides no outage": (
+        "monitor-180s,3-attempts,check-30-10-10,one-probe,pool-12m,no-alias,broken,away-20m,"
+        "after-10s,forces"
+    ),
+    "a suspect on which tasks have baked is kept": (
+        "rollback,3-attempts,check-30-10-10,unhealthy,leak,revoked,second-key-revoked,away-20m,"
+        "after-10s,forces"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

@@ -191,16 +191,21 @@ def outlook(rollout: ServiceRollout, binding: Binding) -> str:
     return f"v{number} may be innocent, and is tried again {when}"
 
 
+def swarm_undid_rollback(binding: Binding) -> bool:
+    """Return whether a service is back on a version without a verdict, as the former one failed."""
+    service_id, current, wanted = binding.service.id, binding.current, binding.wanted
+    if not (binding.is_rollback and current and wanted):
+        return False
+    return current.has_a_try_left(service_id) and wanted.is_quarantined_for(service_id, By.SERVICE)
+
+
 def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Repeat a rollback that Swarm or a deploy has undone only once a task has failed again."""
     service, current, wanted = rollout.service, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
         return None
-    by_swarm = current.has_a_try_left(service.id) and wanted.is_quarantined_for(
-        service.id, By.SERVICE
-    )
     by_deploy = binding.on_alias and current.is_undecided_for(service.id)
-    if not (by_swarm or by_deploy):
+    if not (swarm_undid_rollback(binding) or by_deploy):
         return None
     now = rollout.context.now
     if rollout.history.is_between_attempts(now) or rollout.observed.refuted:

@@ -401,7 +401,18 @@ class TaskHistory:
         if any(task.running and not task.lost for task in self.tasks):
             return False
         has_failed = any(slot.has_failed_last(self.steady_after) for slot in self.slots)
-        return has_failed or self.has_given_up()
+        return has_failed or self.has_given_up() or self._had_given_up()
+
+    def _had_given_up(self) -> bool:
+        """Return whether a server had exited for good, and only an update starts it again."""
+        if self.expected != Expected.SERVER_BY_SPEC:
+            return False
+        for slot in self.slots:
+            if slot.outcomes[-2:] == (TaskOutcome.COMPLETED, None):
+                exited, successor = slot.tasks[-2:]
+                if successor.created > exited.written + _CREATED_WITHIN:
+                    return True
+        return False
 
     def is_starting_beside_old_task(self) -> bool:
         """Return whether a ``start-first`` update waits for a health check to pass."""
