@@ -94,6 +94,7 @@ EVERYDAY_SIMULATIONS = {
         "test_a_second_crash_fails_the_version",
         "test_a_value_on_which_deploys_let_no_task_start_goes_to_no_other_service",
         "test_a_verdict_for_all_services_is_revised_only_once",
+        "test_after_a_proof_an_outage_of_the_database_takes_down_only_two_services",
         "test_an_operators_rollback_ends_the_tries",
         "test_another_secret_waits_only_for_the_bake_and_is_rolled_back_first",
         "test_the_template_hash_of_an_earlier_release_is_still_known",

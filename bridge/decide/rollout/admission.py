@@ -233,12 +233,17 @@ def _suspected_elsewhere(case: _Case, binding: Binding) -> Hold | None:
 def _down_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     """Stop no healthy task for a version on which another service has not come up."""
     version, history = binding.candidate, case.rollout.history
-    if version is None or version.baked_anywhere or passes(Gate.DOWN_ELSEWHERE, binding):
+    if version is None or passes(Gate.DOWN_ELSEWHERE, binding):
         return None
     is_failing = history.is_down() or (case.rollout.unhealthy and any(history.failing_slots()))
     if binding.alone or is_failing or not binding.service.desired_tasks:
         return None
-    for other in filter(None, map(case.others.get, sorted(version.about))):
+    others = list(filter(None, map(case.others.get, sorted(version.about))))
+    if version.baked_anywhere:
+        others = [other for other in others if recovery.is_down_on_both(version, other)]
+        if len(others) == 1:
+            return None  # its failure may be its own
+    for other in others:
         if hold := _hold_for_neighbour(binding, version, other):
             return hold
     return None

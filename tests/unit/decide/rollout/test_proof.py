@@ -185,3 +185,15 @@ def test_a_verdict_for_all_services_is_revised_only_once():
 def test_a_leak_does_not_wait_for_a_proof_of_hours(monkeypatch):
     monkeypatch.setitem(CHECKS, "check-30-30-3", (30, 30, 100))
     assert sent(day_of("check-30-30-3,leak", 30)) == ["db2"]
+
+
+def test_after_a_proof_an_outage_of_the_database_takes_down_only_two_services(monkeypatch):
+    names = ("api", "web", "jobs", "mail", "search")
+    for module in ("stack", "shown"):
+        function = f"tests.days.{module}.secrets_by_service"
+        monkeypatch.setattr(function, lambda _: {name: ["db"] for name in names})
+    day = day_of("monitor-180s,pool,shared", 100)
+    database_is_away(day, 200)
+    assert [name for name in names if not day.record.seconds[name][-1].works] == ["web", "jobs"]
+    run(day, 1300)
+    assert confirmed_at(day)
