@@ -45,15 +45,6 @@ SIMULATIONS = frozenset(
         "decide/credentials/test_unrevoked.py",
         "decide/inputs/test_written_together.py",
         "decide/reuse/test_planner.py",
-        "decide/rollout/test_chosen.py",
-        "decide/rollout/test_failed_release.py",
-        "decide/rollout/test_first_tasks.py",
-        "decide/rollout/test_paging.py",
-        "decide/rollout/test_proof.py",
-        "decide/rollout/test_recovery.py",
-        "decide/rollout/test_repairs.py",
-        "decide/rollout/test_together.py",
-        "decide/services/test_health_stops.py",
         "decide/test_clean_up.py",
         "decide/test_several_files.py",
         "decide/test_untried_files.py",
@@ -70,58 +61,6 @@ They would double the time of `make test`, so it leaves them to `make test-simul
 """
 
 EVERYDAY_SIMULATIONS = {
-    "decide/rollout/test_chosen.py": (
-        "test_resume_repairs_a_service_that_crashes_on_the_chosen_version",
-        "test_the_rollback_of_another_change_chooses_no_version",
-    ),
-    "decide/rollout/test_failed_release.py": (
-        "test_a_leaked_or_ended_credential_passes",
-        "test_a_paused_update_with_healthy_tasks_holds_no_rotation_and_no_rollback",
-        "test_an_operators_rollback_waits_for_retry_too",
-        "test_retry_brings_the_value_that_the_release_needs",
-    ),
-    "decide/rollout/test_first_tasks.py": (
-        "test_a_good_version_outlasts_a_database_that_starts_slowly",
-        "test_a_job_that_fails_on_a_version_takes_it_out_of_the_alias",
-        "test_a_service_that_runs_on_the_bad_value_does_not_keep_it_in_the_alias",
-        "test_the_services_are_back_long_before_the_timeout",
-    ),
-    "decide/rollout/test_paging.py": ("test_the_label_goes_once_swarms_own_rollback_has_worked",),
-    "decide/rollout/test_proof.py": (
-        "test_a_broken_release_sends_no_failed_value_to_a_neighbour",
-        "test_a_crash_within_the_bake_fails_the_version",
-        "test_a_much_later_outage_costs_healthy_tasks_no_try",
-        "test_a_second_crash_fails_the_version",
-        "test_a_value_on_which_deploys_let_no_task_start_goes_to_no_other_service",
-        "test_a_verdict_for_all_services_is_revised_only_once",
-        "test_after_a_proof_an_outage_of_the_database_takes_down_only_two_services",
-        "test_an_operators_rollback_ends_the_tries",
-        "test_another_secret_waits_only_for_the_bake_and_is_rolled_back_first",
-        "test_the_template_hash_of_an_earlier_release_is_still_known",
-    ),
-    "decide/rollout/test_recovery.py": (
-        "test_a_good_version_that_swarm_rolls_back_in_an_outage_comes_again",
-        "test_a_good_version_that_swarm_rolls_back_with_a_wrong_one_comes_again",
-        "test_a_rollback_that_swarm_undoes_stops_no_task_once_the_database_is_back",
-        "test_at_most_three_tries_stop_healthy_tasks",
-        "test_what_the_repair_passes",
-    ),
-    "decide/rollout/test_repairs.py": (
-        "test_a_credential_is_restored_while_vault_is_down",
-        "test_a_removed_secret_keeps_no_credential_away_or_is_named",
-        "test_a_repair_outlasts_a_crash_after_its_record_and_the_held_version_follows",
-        "test_a_window_hides_no_crash_loop_on_an_intact_spec",
-    ),
-    "decide/rollout/test_together.py": (
-        "test_nothing_that_holds_one_lets_the_other_go_alone",
-        "test_the_advised_retry_takes_one_update",
-    ),
-    "decide/services/test_health_stops.py": (
-        "test_a_guess_rolls_nothing_back_and_confirms_nothing",
-        "test_a_worker_with_a_health_check_is_judged_by_the_end_of_its_run",
-        "test_a_worker_with_a_health_check_rotates_without_a_kind",
-        "test_crashes_that_swarm_forgets_are_reported_and_blame_nothing",
-    ),
     "decide/versions/test_damaged.py": (
         "test_an_unspent_approval_does_not_cover_the_next_damaged_version",
     ),
@@ -136,6 +75,16 @@ Each guards a rule or reaches a branch that the quicker tests miss; `make mutant
 
 SLOW_UNIT_TESTS = frozenset(
     (
+        # They simulate rollouts, whose rules `make test` must guard.
+        "decide/rollout/test_chosen.py",
+        "decide/rollout/test_failed_release.py",
+        "decide/rollout/test_first_tasks.py",
+        "decide/rollout/test_paging.py",
+        "decide/rollout/test_proof.py",
+        "decide/rollout/test_recovery.py",
+        "decide/rollout/test_repairs.py",
+        "decide/rollout/test_together.py",
+        "decide/services/test_health_stops.py",
         # Counting bytecode instructions makes the code several times slower.
         "config/test_reading_growth.py",
         "test_growth.py",
