@@ -16,7 +16,7 @@ LEAST = 13
 It includes the request that takes the leader's lease.
 """
 
-REQUESTS = 18
+REQUESTS = 26
 """The number of mutating requests up to the removal of a former version."""
 
 
