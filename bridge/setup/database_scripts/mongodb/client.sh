@@ -10,7 +10,8 @@ javascript() {
     cat
   } | client --quiet --norc --file /dev/stdin
 }
-with_password() { printf 'const password = "%s";\n' "$password"; "$@"; }
+# mongosh copies its input to a log file, unless that names a command which takes a password.
+with_password() { printf 'const password = "%s"; // as for createUser\n' "$password"; "$@"; }
 
 is_our_connection() { [ "$present_admin" = '@admin@' ] && contains "$present_url" mongodb; }
 is_our_role() { contains "$(printf %s "$creation" | tr -d ' ')" '{"role":"@owner@","db":"@database@"}'; }
