@@ -109,7 +109,7 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
     """Return whether a service can stay on the alias until the switch."""
     binding = rollout.bindings[name]
     wanted = binding.wanted
-    if wanted is None or passes(Gate.ALIAS_SWITCH, binding) or not _is_ready(rollout, name):
+    if wanted is None or _must_leave(rollout, name) or not _is_ready(rollout, name):
         return False
     if binding.alone:
         return False  # all others wait for this try, and the switch waits for them
@@ -120,6 +120,14 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
     if needs_the_alias(rollout.service, wanted, rollout.context):
         return rollout.context.now < _deploys_are_over_at(rollout)
     return not wanted.good and wanted.rolled(rollout.service.id)  # else it must prove it first
+
+
+def _must_leave(rollout: ServiceRollout, name: str) -> bool:
+    binding = rollout.bindings[name]
+    still_works = not (binding.is_expiring or binding.damage)
+    if binding.leaked and still_works and _starts_in_vain(rollout, name):
+        return False  # only the switch ends that leak, and the other services need their turn first
+    return passes(Gate.ALIAS_SWITCH, binding)
 
 
 def _deploys_are_over_at(rollout: ServiceRollout) -> float:

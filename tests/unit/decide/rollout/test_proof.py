@@ -197,3 +197,7 @@ def test_after_a_proof_an_outage_of_the_database_takes_down_only_two_services(mo
     assert [name for name in names if not day.record.seconds[name][-1].works] == ["web", "jobs"]
     run(day, 1300)
     assert confirmed_at(day)
+
+
+def test_a_leak_ends_although_deploys_let_no_task_start():
+    assert confirmed_at(day_of("3-tasks,slow-start,leak,shared,deploys", 1200))
