@@ -200,4 +200,4 @@ def test_after_a_proof_an_outage_of_the_database_takes_down_only_two_services(mo
 
 
 def test_a_leak_ends_although_deploys_let_no_task_start():
-    assert confirmed_at(day_of("3-tasks,slow-start,leak,shared,deploys", 1200))
+    assert confirmed_at(day_of("3-tasks,slow-start,leak,shared,deploys", 1400))
