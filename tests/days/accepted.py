@@ -58,6 +58,17 @@ def _deploys_cut_two_secrets_short(record):
     return (row.check, row.event, row.neighbour) == ("slow-start", "deploys", "second-key-revoked")
 
 
+def _deploys_cut_a_leak_short(record):
+    row = record.row
+    return (row.check, row.event, row.secret) == ("slow-start", "deploys", "leak")
+
+
+def _looks_healthy_after_a_seal(record):
+    row = record.row
+    looks_healthy = (row.value, row.without_login) == ("revoked", "one-probe")
+    return looks_healthy and (row.neighbour, row.event) == ("slow", "sealed")
+
+
 def _updates_take_minutes(record):
     row = record.row
     return row.check == "slow-start" or row.update == "monitor-180s" or bool(record.failures)
@@ -104,6 +115,16 @@ ACCEPTED = (
         "Deploys come faster than a task starts, so two secrets get their aliases in turn.",
         _deploys_cut_two_secrets_short,
         {"no harm": 900},
+    ),
+    Accepted(
+        "Deploys come faster than a task starts, and a leak cannot wait for them to stop.",
+        _deploys_cut_a_leak_short,
+        {"no harm": 240},
+    ),
+    Accepted(
+        "Tasks fail only while Vault is sealed. The next ones look healthy, and wait their turn.",
+        _looks_healthy_after_a_seal,
+        {"no harm": 240},
     ),
     Accepted(
         "Slow updates take turns, and a failure delays `unused` or the next credential.",
