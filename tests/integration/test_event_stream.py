@@ -2,6 +2,7 @@
 
 import queue
 import threading
+import time
 from contextlib import closing
 
 from bridge.config import load
@@ -15,6 +16,7 @@ def test_a_single_event_is_not_held_back_until_more_follow(lab):
     with closing(Swarm(settings)) as listener:
         events, received = listener.events(), queue.Queue()
         assert next(events) == {}
+        time.sleep(1)  # the engine subscribes only after it has sent the head, and says nothing
         threading.Thread(target=lambda: received.put(next(events)), daemon=True).start()
         lab.swarm.create_secret(lab.name("one"), b"x")
         assert received.get(timeout=15)["Type"]
