@@ -45,5 +45,8 @@ CASES = {
         "rollback,3-attempts,check-30-10-10,unhealthy,leak,revoked,second-key-revoked,away-20m,"
         "after-10s,forces"
     ),
+    "no failure passes unseen between tries": (
+        "slow-start,one-probe,pool-12m,no-alias,revoked,shared,away-9m,during,forces"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

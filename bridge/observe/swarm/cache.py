@@ -293,7 +293,16 @@ def moving(view: SwarmView, instance: str) -> frozenset[str]:
             _referenced_ids(service, view.tasks_by_service.get(service.id, ()))
         )
     }
-    return frozenset(rolled | proving | unsettled)
+    return frozenset(rolled | proving | unsettled | _awaiting_a_try(view, instance))
+
+
+def _awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
+    """Return the ids of the services whose next try is due within seconds of a task's failure."""
+    ids: set[str] = set()
+    for version in view.mirrors:
+        if version.asides and version in view.mirrors_of(instance, version.secret)[:1]:
+            ids.update(filter(version.is_undecided_for, version.asides))
+    return ids & view.service_by_id.keys()
 
 
 def rotated_lately(view: SwarmView, instance: str) -> frozenset[str]:
