@@ -300,8 +300,8 @@ def _awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
     """Return the ids of the services whose next try is due within seconds of a task's failure."""
     ids: set[str] = set()
     for version in view.mirrors:
-        if version.asides and version in view.mirrors_of(instance, version.secret)[:1]:
-            ids.update(filter(version.is_undecided_for, version.asides))
+        if version.quarantined and version in view.mirrors_of(instance, version.secret)[:1]:
+            ids.update(filter(version.is_undecided_for, version.about))
     return ids & view.service_by_id.keys()
 
 
