@@ -141,20 +141,9 @@ def isolation(record):
         down = [name for name in others if _is_down_on_both(record, name, update.at)]
         later = [second for second in record.seconds[update.service] if second.at >= update.at]
         stays_down = not any(second.works for second in later[5 : row.time_to_start + 60])
-        # Once the value has worked somewhere, one service's failure may be its own.
-        excused = 1 if _is_proved(record, update) else 0
-        if len(down) > excused and later[0].works and stays_down:
+        if down and later[0].works and stays_down:
             text = f"at {update.at}, {update.service} loses its tasks as {down[0]} has"
             yield Breach("isolation", text)
-
-
-def _is_proved(record, update):
-    """Return whether any task has worked on an update's values for the time of the proof."""
-    lives = Counter()
-    for seconds in record.seconds.values():
-        tasks = (task for second in seconds if second.at < update.at for task in second.tasks)
-        lives.update(task.id for task in tasks if task.works and task.values == update.after)
-    return max(lives.values(), default=0) >= record.row.proof
 
 
 def _is_down_on_both(record, name, at):
