@@ -238,15 +238,21 @@ def _down_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     is_failing = history.is_down() or (case.rollout.unhealthy and any(history.failing_slots()))
     if binding.alone or is_failing or not binding.service.desired_tasks:
         return None
-    others = list(filter(None, map(case.others.get, sorted(version.about))))
-    if version.baked_anywhere:
-        others = [other for other in others if recovery.is_down_on_both(version, other)]
-        if len(others) == 1:
-            return None  # its failure may be its own
-    for other in others:
+    for other in _neighbours_to_heed(case, version):
         if hold := _hold_for_neighbour(binding, version, other):
             return hold
     return None
+
+
+def _neighbours_to_heed(case: _Case, version: SecretVersion) -> list[ServiceRollout]:
+    """Return the services whose trouble may hold a version; after a bake, one alone does not."""
+    if version.baked_anywhere and not version.quarantined:
+        return []  # a healthy rollout need not look at each pair of its services
+    others = list(filter(None, map(case.others.get, sorted(version.about))))
+    if not version.baked_anywhere:
+        return others
+    down = [other for other in others if recovery.is_down_on_both(version, other)]
+    return down if len(down) > 1 else []
 
 
 def _hold_for_neighbour(
