@@ -25,6 +25,7 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import RETRY, USUAL_STEPS
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
+from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
@@ -210,7 +211,9 @@ def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
 def _has_not_been_up(rollout: ServiceRollout) -> bool:
     """Return whether tasks have failed, and none ran at the latest update, or runs now."""
     changes, service_id = rollout.status.changes, rollout.service.id
-    if not changes or any(was_up_at(change.version, service_id) for change in changes):
+    if not changes and rollout.service.update not in ROLLED_BACK:
+        return False  # somebody else's update may have stopped a healthy task
+    if any(was_up_at(change.version, service_id) for change in changes):
         return False
     is_up = any(task.running for task in rollout.observed.tasks)
     return not is_up and any(rollout.history.recent_failures(rollout.context.now))
