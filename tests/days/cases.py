@@ -48,5 +48,11 @@ CASES = {
     "no failure passes unseen between tries": (
         "slow-start,one-probe,pool-12m,no-alias,revoked,shared,away-9m,during,forces"
     ),
+    "the next generation hides no outage": (
+        "global,start-first,slow-start,pool,leak,revoked,broken,bad-release,after-100s,redeploys"
+    ),
+    "healthy services wait after a bake too": (
+        "3-tasks,rollback,slow-start,pool,no-alias,revoked,shared,away-9m,after-100s,redeploys"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

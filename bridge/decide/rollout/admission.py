@@ -18,6 +18,7 @@ from bridge.decide.rollout.damage import Damage, is_crashing
 from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.failed_release import failed_release_hold, failed_release_of
 from bridge.decide.rollout.jobs import job_hold
+from bridge.decide.rollout.paging import was_up_at
 from bridge.decide.rollout.placement import no_node_hold, runs_on_current
 from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
@@ -48,6 +49,7 @@ DAMPING_IN_LOCKOUT = 60.0  # the longest of those delays while the service's cre
 FORGOTTEN_AFTER = 3600.0  # how long an update counts towards damping
 UNSEEN = 1.0  # how long a read may still show a service as it was before an update
 NEARLY = 60.0  # how long an update waits for a new credential that could share it
+FOR_ONE_NEIGHBOUR = 1800.0  # how long one service that is down holds a version that has baked
 
 _COMMAND_FIRST = "an operator's command is carried out first"
 _OTHER_FIRST = "waits until the service has tried another secret's version"
@@ -245,14 +247,22 @@ def _down_elsewhere(case: _Case, binding: Binding) -> Hold | None:
 
 
 def _neighbours_to_heed(case: _Case, version: SecretVersion) -> list[ServiceRollout]:
-    """Return the services whose trouble may hold a version; after a bake, one alone does not."""
+    """Return the services whose trouble may hold a version.
+
+    After a bake, one service that is down may have trouble of its own, so it only delays the rest.
+    """
     if version.baked_anywhere and not version.quarantined:
         return []  # a healthy rollout need not look at each pair of its services
     others = list(filter(None, map(case.others.get, sorted(version.about))))
     if not version.baked_anywhere:
         return others
     down = [other for other in others if recovery.is_down_on_both(version, other)]
-    return down if len(down) > 1 else []
+    if len(down) == 1:
+        until = moment(was_up_at(version, down[0].service.id) or "") + FOR_ONE_NEIGHBOUR
+        if case.context.now >= until:
+            return []
+        case.rollout.wake.append(until)
+    return down
 
 
 def _hold_for_neighbour(
@@ -512,7 +522,10 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     status = rollout.status
     if not status.changes:
         return False
-    has_baked = rollout.baked or rollout.observed.lacks_only_proof
+    # A suspect has one try, and would get the blame for a version that joined it before its proof.
+    marks = (change.version.asides.get(rollout.service.id) for change in status.changes)
+    is_try = any(mark and mark.tried for mark in marks)
+    has_baked = rollout.baked or (rollout.observed.lacks_only_proof and not is_try)
     baking = status.baked_at is not None and not has_baked
     return status.in_flight or baking or rollout.verdict_pending
 

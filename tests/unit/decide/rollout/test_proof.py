@@ -187,16 +187,23 @@ def test_a_leak_does_not_wait_for_a_proof_of_hours(monkeypatch):
     assert sent(day_of("check-30-30-3,leak", 30)) == ["db2"]
 
 
-def test_after_a_proof_an_outage_of_the_database_takes_down_only_two_services(monkeypatch):
+@pytest.mark.parametrize(("seconds", "down"), [(200, ["web"]), (2100, ["web", "jobs"])])
+def test_after_a_proof_an_outage_of_the_database_spares_most_services(monkeypatch, seconds, down):
     names = ("api", "web", "jobs", "mail", "search")
     for module in ("stack", "shown"):
         function = f"tests.days.{module}.secrets_by_service"
         monkeypatch.setattr(function, lambda _: {name: ["db"] for name in names})
     day = day_of("monitor-180s,pool,shared", 100)
-    database_is_away(day, 200)
-    assert [name for name in names if not day.record.seconds[name][-1].works] == ["web", "jobs"]
-    run(day, 1300)
+    database_is_away(day, seconds)
+    assert [name for name in names if not day.record.seconds[name][-1].works] == down
+    run(day, day.at + 1000)
     assert confirmed_at(day)
+
+
+def test_the_next_generation_waits_for_the_proof_of_a_suspect():
+    day = day_of("3-tasks,rollback,check-30-10-10,one-probe,role,wrong,second-key", 2400)
+    assert sent(day)[-3:] == ["db1+key2", "db3+key2", "db1+key2"]
+    assert day.bridge.look().mirrors_of("default", "key")[0].good
 
 
 def test_a_leak_ends_although_deploys_let_no_task_start():
