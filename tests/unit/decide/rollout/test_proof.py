@@ -201,7 +201,8 @@ def test_after_a_proof_an_outage_of_the_database_spares_most_services(monkeypatc
 
 
 def test_the_next_generation_waits_for_the_proof_of_a_suspect():
-    day = day_of("3-tasks,rollback,check-30-10-10,one-probe,role,wrong,second-key", 2400)
+    service = "3-tasks,rollback,3-attempts,check-30-10-10,one-probe,pool-12m"
+    day = day_of(f"{service},role,wrong,second-key,scaling", 2400)
     assert sent(day)[-3:] == ["db1+key2", "db3+key2", "db1+key2"]
     assert day.bridge.look().mirrors_of("default", "key")[0].good
 
