@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from operator import attrgetter
 
 from bridge.decide.services.workers import NO_RUNS, Runs
 from bridge.model.configuration.desired import Rollout
@@ -331,6 +332,9 @@ def _with_failures(
     for task in progress.starts.tasks:
         if task.id not in new_failures or task.refused:
             continue
+        newest = max(progress.starts.tasks, key=attrgetter("created"))
+        if task.release != newest.release and task.created < service.update_started:
+            continue  # a faulty release goes on failing until its correction has replaced it
         life = now - before.up_since.get(task.id, now)
         is_of_update = service.update in MOVING and not 0 < task.created < service.update_started
         if is_of_update and life <= service.monitor + LONGEST_GAP:
