@@ -332,8 +332,7 @@ def _with_failures(
     for task in progress.starts.tasks:
         if task.id not in new_failures or task.refused:
             continue
-        newest = max(progress.starts.tasks, key=attrgetter("created"))
-        if task.release != newest.release and task.created < service.update_started:
+        if _is_of_former_release(task, service, progress):
             continue  # a faulty release goes on failing until its correction has replaced it
         life = now - before.up_since.get(task.id, now)
         is_of_update = service.update in MOVING and not 0 < task.created < service.update_started
@@ -345,6 +344,11 @@ def _with_failures(
         if is_health_stop or watch.crashed_at is None or now > watch.crashed_at + RECOVERED:
             return replace(watch, died=True)
     return watch
+
+
+def _is_of_former_release(task: Task, service: Service, progress: Progress) -> bool:
+    newest = max(progress.starts.tasks, key=attrgetter("created"))
+    return task.release != newest.release and task.created < service.update_started
 
 
 def _is_all_up(service: Service, progress: Progress) -> bool:

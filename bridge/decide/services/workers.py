@@ -394,8 +394,8 @@ def _ended_lives(history: TaskHistory) -> list[float]:
     service = history.service
     lives = [run.seconds for runs in history.runs_by_slot() for run in runs]
     if service.unhealthy_after:
-        # A deploy or a reboot may just have ended the only task that shows it to be a server.
-        stopped = history.ended((TaskOutcome.REPLACED, TaskOutcome.LOST))
+        # A deploy, a reboot or a kill may just have ended the only task that shows it is a server.
+        stopped = history.ended((TaskOutcome.REPLACED, TaskOutcome.LOST, TaskOutcome.CRASHED))
         dated = (task for task in stopped if task.created and not task.live)
         lives += [task.seen - task.created - service.restart_delay for task in dated]
     return lives
