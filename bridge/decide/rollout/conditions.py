@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.decide.rollout import recovery
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
 from bridge.decide.rollout.outlook import Outlook, outlook_of
-from bridge.decide.rollout.paging import was_up_at
+from bridge.decide.rollout.paging import times_the_start, was_up_at
 from bridge.decide.rollout.records import REASONS, changed_at
 from bridge.decide.rollout.restarts import hidden_loop_expiry
 from bridge.decide.rollout.rollback import return_without_resume, undo_steps
@@ -25,11 +26,11 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import RETRY, USUAL_STEPS
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
-from bridge.model.cycle.rollout import ROLLED_BACK
+from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, MOVING, Service
+from bridge.model.swarm.service import LATELY, MOVING, Service, UpdateState
 from bridge.model.swarm.task_history import CRASHES, RECOVERED, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
@@ -138,6 +139,18 @@ def _report_suspected_loop(rollout: ServiceRollout) -> None:
         rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 
 
+def report_given_up(rollout: ServiceRollout) -> None:
+    """Report a rollout that waits for a task which Swarm will not start.
+
+    An update skips a slot whose last task, before ``max_attempts`` ran out, had the same spec.
+    """
+    if rollout.status.phase != Phase.PROGRESSING or rollout.service.update != UpdateState.COMPLETED:
+        return
+    progress = rollout.observed.progress
+    if progress.good and rollout.history.has_given_up():
+        _report_unhealthy(rollout, progress.story)
+
+
 def report_still_down(rollout: ServiceRollout) -> None:
     """Report a service that failed before its update, until one of its tasks is up.
 
@@ -202,8 +215,7 @@ def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
     service, changes = rollout.service, rollout.status.changes
     busy = (hold for hold in rollout.holds if hold.reason == Reason.SERVICE_BUSY)
     versions = [rollout.bindings[hold.secret].wanted for hold in busy]
-    # If the bridge's own update has stopped the last task, ``paging`` knows when the next is due.
-    if not (service.stops_first and any(was_up_at(c.version, service.id) for c in changes)):
+    if not any(times_the_start(change.version, service) for change in changes):
         versions += [change.version for change in changes if not change.was_deferred]
     return [version for version in versions if version and not version.good]
 
@@ -211,12 +223,28 @@ def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
 def _has_not_been_up(rollout: ServiceRollout) -> bool:
     """Return whether tasks have failed, and none ran at the latest update, or runs now."""
     changes, service_id = rollout.status.changes, rollout.service.id
-    if not changes and rollout.service.update not in ROLLED_BACK:
-        return False  # somebody else's update may have stopped a healthy task
     if any(was_up_at(change.version, service_id) for change in changes):
         return False
-    is_up = any(task.running for task in rollout.observed.tasks)
-    return not is_up and any(rollout.history.recent_failures(rollout.context.now))
+    if any(task.running for task in rollout.observed.tasks):
+        return False
+    now = rollout.context.now
+    if any(at > now - LATELY for at in _labelled_unhealthy_at(rollout)):
+        return True
+    if not changes and rollout.service.update not in ROLLED_BACK:
+        return False  # somebody else's update may have stopped a healthy task
+    return any(rollout.history.recent_failures(now))
+
+
+def _labelled_unhealthy_at(rollout: ServiceRollout) -> Iterator[float]:
+    """Yield when a service was unhealthy; further updates push that out of the task history."""
+    service_id = rollout.service.id
+    for binding in rollout.bindings.values():
+        for version in binding.target.own:
+            record, mark = version.open_record(service_id), version.aside_for(service_id)
+            if record and record.unhealthy:
+                yield moment(record.at)
+            if mark and mark.by == By.SERVICE:
+                yield moment(mark.at)
 
 
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:

@@ -16,6 +16,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.task_history import FAILURES
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import WAS_UP
@@ -33,6 +34,13 @@ def _label(version: SecretVersion, service_id: str) -> list[str]:
 def was_up_at(version: SecretVersion, service_id: str) -> str | None:
     """Return when a service was last up before its update to a version; None without the label."""
     return next(iter(_label(version, service_id)), None)
+
+
+def times_the_start(version: SecretVersion, service: Service) -> bool:
+    """Return whether an update has stopped a healthy task, and a late successor is found here."""
+    label = _label(version, service.id)
+    has_started = len(label) == 1 and service.unhealthy_after
+    return bool(label) and service.stops_first and not has_started
 
 
 def was_up_mark(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:

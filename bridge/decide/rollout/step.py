@@ -14,7 +14,7 @@ from bridge.decide.rollout.bindings import (
     hold_conflicts,
     rollback_instead,
 )
-from bridge.decide.rollout.conditions import report_crash_loop, report_still_down
+from bridge.decide.rollout.conditions import report_crash_loop, report_given_up, report_still_down
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.paging import follow_outage
@@ -85,6 +85,7 @@ def move_services(
     updates = Decision(chains=schedule(rollouts, context))
     for rollout in rollouts:
         report_crash_loop(rollout)
+        report_given_up(rollout)
         report_still_down(rollout)
         follow_outage(rollout)
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
