@@ -125,7 +125,8 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
 def _must_leave(rollout: ServiceRollout, name: str) -> bool:
     binding = rollout.bindings[name]
     still_works = not (binding.is_expiring or binding.damage)
-    if binding.leaked and still_works and _starts_in_vain(rollout, name):
+    is_cut = binding.wanted and needs_the_alias(rollout.service, binding.wanted, rollout.context)
+    if binding.leaked and still_works and is_cut:
         return False  # only the switch ends that leak, and the other services need their turn first
     return passes(Gate.ALIAS_SWITCH, binding)
 
