@@ -473,6 +473,8 @@ def _one_candidate_at_a_time(case: _Case) -> Iterator[Hold]:
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
     cures = {binding.name for binding in rollout.ready if _may_cure(rollout, binding)}
     cures = with_partners(cures, rollout)
+    if _repeats_failed_rollback(rollout):
+        return  # alone it would fail again, and any waiting version may be the cure
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_all_but(rollbacks, rollout, message)
@@ -481,6 +483,13 @@ def _one_candidate_at_a_time(case: _Case) -> Iterator[Hold]:
         yield from _hold_all_but(cures, rollout, message)
     elif not cures and _has_unproven_update(rollout):
         yield from _await_open_rollout(rollout)
+
+
+def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
+    """Return whether a service that is down returns to a version on which it has failed too."""
+    targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
+    has_failed = any(v.is_quarantined_for(rollout.service.id, By.SERVICE) for v in targets)
+    return has_failed and rollout.history.is_down()
 
 
 def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Iterator[Hold]:
