@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
+from bridge.errors import SwarmRefused
 from bridge.model.content.payload import Concealed
 from tests.days.rows import CHECKS, CONNECTIONS, RESTARTS, SLOW_START, START_PERIOD, UPDATES, Row
 from tests.support.fakes.application import Application, WithoutLogin
@@ -116,7 +117,8 @@ class Stack:
         self.deploy()
 
     def force(self, name="api"):
-        self.swarm.edit(self.ids[name], lambda spec: spec.update(forced(spec)))
+        with suppress(SwarmRefused):  # Swarm's rollback may have led to a removed secret
+            self.swarm.edit(self.ids[name], lambda spec: spec.update(forced(spec)))
 
     def scale(self):
         def change(spec):
