@@ -69,6 +69,11 @@ def _looks_healthy_after_a_seal(record):
     return looks_healthy and (row.neighbour, row.event) == ("slow", "sealed")
 
 
+def _two_wrong_credentials_in_a_row(record):
+    row = record.row
+    return row.is_leased and (row.value, row.neighbour) == ("wrong", "broken")
+
+
 def _updates_take_minutes(record):
     row = record.row
     return row.check == "slow-start" or row.update == "monitor-180s" or bool(record.failures)
@@ -125,6 +130,11 @@ ACCEPTED = (
         "Tasks fail only while Vault is sealed. The next ones look healthy, and wait their turn.",
         _looks_healthy_after_a_seal,
         {"no harm": 240},
+    ),
+    Accepted(
+        "A broken neighbour has caused one wrong credential, and `rotate` replaces it by another.",
+        _two_wrong_credentials_in_a_row,
+        {"no harm": 120},
     ),
     Accepted(
         "Slow updates take turns, and a failure delays `unused` or the next credential.",
