@@ -54,5 +54,37 @@ CASES = {
     "healthy services wait after a bake too": (
         "3-tasks,rollback,slow-start,pool,no-alias,revoked,shared,away-9m,after-100s,redeploys"
     ),
+    "a faulty release does not fail its correction": (
+        "global,monitor-180s,check-30-10-10,one-probe,no-alias,revoked,shared,bad-release,during,"
+        "forces"
+    ),
+    "a short task history hides no outage": (
+        "monitor-180s,check-10-5-3,unhealthy,pool-12m,leak,broken,deploys,after-10s"
+    ),
+    "nor does a deploy that sends a broken service back": (
+        "global,rollback,slow-start,pool-12m,leak,broken,deploys,redeploys"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }
+
+WITH_EXCEPTIONS = {
+    "a repeated rollback brings the cure along": (
+        "start-first,check-30-10-10,unhealthy,leak,second-key-revoked,force,during"
+    ),
+    "a restart during the bake hides no outage": (
+        "monitor-180s,check-30-10-10,unhealthy,second-key-revoked,force,after-10s"
+    ),
+    "a slot that Swarm has given up on is reported": (
+        "global,3-attempts,slow-start,one-probe,pool,revoked,shared,away-20m,during,redeploys"
+    ),
+    "a kill makes no worker": (
+        "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
+    ),
+    "a leak ends although one task never starts": (
+        "3-tasks,slow-start,unhealthy,pool-12m,leak,shared,deploys,after-10s"
+    ),
+    "two suspects on which a service recovers are kept": (
+        "start-first,check-30-30-3,no-alias,revoked,second-key-revoked,away-9m,after-100s,redeploys"
+    ),
+}
+"""Rows that may pay a price of ``accepted``, and fare far worse without their rule."""

@@ -53,7 +53,7 @@ class Day:
         self._operator = Operator(bridge.swarm, bridge.desired, clock=bridge.clock)
         self.agenda = defaultdict(list)
         self.revoked = set()
-        self._is_broken = False
+        self.locked_out = set()
         self._is_corrected = False
         self._disturbed_until = 0
         self._unseen = set()
@@ -95,7 +95,7 @@ class Day:
     def _logs_in(self, service, values):
         if service == "slow":
             return True
-        if self._leases.database_away or (service == "broken" and self._is_broken):
+        if self._leases.database_away or service in self.locked_out:
             return False
         if any(map(self.row.is_wrong, values)):
             return False
@@ -121,7 +121,7 @@ class Day:
             revokes = row.neighbour.endswith("revoked")
             self._plan(40, "key is rotated", partial(self._rotate, "key", revokes))
         elif row.neighbour == "broken":
-            breaks = partial(setattr, self, "_is_broken", True)
+            breaks = partial(self.locked_out.add, "broken")
             self._plan(-row.time_to_fail - 60, "the neighbour breaks", breaks)
         elif row.neighbour == "slow":
             self._plan(-30, "other is rotated", partial(self._rotate, "other", False))
@@ -206,7 +206,7 @@ class Day:
             record.status_when_helped = code
         if not code:
             return
-        self._is_broken = False
+        self.locked_out.clear()
         self._disturbed_until = self.at + 1
         for name, actions in advice.items():
             commands = {each.form: each for each in actions if isinstance(each, Command)}
@@ -242,7 +242,7 @@ class Day:
         """Return whether an operator would leave the rotation to the bridge for now."""
         since = self.at - 600 - self.row.proof
         has_updates = any(update.at > since for update in self.record.updates)
-        return (has_updates and not self._is_broken) or not self.bridge.status()[0]
+        return (has_updates and not self.locked_out) or not self.bridge.status()[0]
 
     def run_until(self, deadline):
         """Let time pass until a second, or until the rotation has ended and all is calm."""

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.days.accepted import unaccepted
-from tests.days.cases import CASES
+from tests.days.cases import CASES, WITH_EXCEPTIONS
 from tests.days.day import play
 from tests.days.judge import breaches
 from tests.days.rows import Row
@@ -19,3 +19,9 @@ def test_a_case_keeps_the_promises(name):
     is_exception |= (row.value, row.event) == ("revoked", "release")
     broken = unaccepted(record) if is_exception else breaches(record)
     assert not broken, "\n".join(record.timeline)
+
+
+@pytest.mark.parametrize("name", WITH_EXCEPTIONS.values())
+def test_a_case_costs_no_more_than_is_accepted(name):
+    record = play(Row.named(name), checks_reuse=True)
+    assert not unaccepted(record), "\n".join(record.timeline)

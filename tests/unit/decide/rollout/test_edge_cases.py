@@ -35,6 +35,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.credentials.pipeline_scenes import HELD
 from tests.unit.decide.rollout.candidate_scenes import GOOD, KEY, quarantine, sent, versions
 from tests.unit.decide.services.unstarted_scenes import NO_IMAGE, NO_NODE, blocks, mark, opened
 
@@ -276,3 +277,50 @@ def test_command_is_done_only_if_every_service_could_be_read(unread):
     world = world_with(GOOD | {ASKED: OperatorRequest(do=Do.RETRY, at="t").write()})
     plan = plan_of(DESIRED, replace(world, swarm=replace(world.swarm, unread=unread)))
     assert any(ASKED in note.drop for note in actions_of(plan, Annotate)) == (not unread)
+
+
+def test_a_blocked_repair_does_not_take_away_a_file_that_the_service_has_had():
+    plan = plan_of(DESIRED, world_with(GOOD | opened(done="t"), opened() | mark(), on="db_v2"))
+    assert sent(plan) == [["db_v1"]]
+
+
+def test_a_block_is_written_once():
+    api = service_of("api", "db_v2")
+    rejected = task_of(api, "db_v2", state="rejected", desired_state="shutdown", error=NO_IMAGE)
+    labels = GOOD | opened("db_v1") | mark(5)  # db_v1 is gone, so there is no way back
+    world = world_of(document(2), [secret_of(2, labels=labels)], [api], [rejected])
+    plan, _ = after(DESIRED, world, *range(0, 100, 5))
+    assert plan.rollouts["api"].phase == Phase.BLOCKED
+    assert not blocks(plan)
+
+
+def test_an_update_keeps_its_place_while_its_rollback_is_due_for_another_service():
+    labels = opened("db_v1") | quarantine(By.FAILURE, everywhere=True)
+    world = world_with(GOOD, labels, on="db_v2", update=UpdateState.UPDATING)
+    assert plan_of(DESIRED, world).rollouts["api"].in_flight
+
+
+@pytest.mark.parametrize("from_pipeline", [True, False])
+def test_an_expiring_credential_waits_for_no_pipeline_to_replace_a_dead_one(from_pipeline):
+    key = wanted("key", "api", path=KEY)
+    desired = desired_of(secrets=[wanted("db", "api"), key])
+    api = service_of(
+        "api",
+        "db_v1",
+        "key_v1",
+        index=14,
+        update=UpdateState.ROLLBACK_COMPLETED,
+        update_started=NOW - 9,
+    )
+    secrets = [*versions("db", GOOD, opened("db_v1")), *versions("key", GOOD)]
+    world = world_of({PATH: document(2), KEY: document(1)}, secrets, [api])
+    db, dead = (find_target(each, "default", world, Memory(), NOW) for each in desired.secrets)
+    if from_pipeline:
+        key = replace(key, content=replace(key.content, lease=HELD.lease))
+    targets = [
+        replace(db, urgent=EXPIRING),
+        replace(dead, secret=key, ended=frozenset({"id-key_v1"})),
+    ]
+    decision = move_services(targets, frozenset(), Context(desired, world, Memory(), NOW)).decision
+    starts_over = any("says nothing about db_v2" in a.why for a in actions_of(decision, Annotate))
+    assert starts_over == from_pipeline

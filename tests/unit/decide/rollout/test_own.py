@@ -186,3 +186,9 @@ def test_credential_that_vault_refuses_is_rolled_back() -> None:
 def test_refusal_of_the_former_credential_does_not_blame_the_new_one() -> None:
     """The leader is the last task on the former version, whose credential has expired."""
     assert not notes(plan_of(BRIDGE, _rolled(REFUSED, holds="db_v1")), Reason.ROLL_FAILED)
+
+
+def test_one_answer_from_vault_proves_the_own_version() -> None:
+    world = _rolled(document(2))
+    vault = replace(world.vault, paths={**world.vault.paths, OWN: replace(AWAY, everywhere=False)})
+    assert _is_good(replace(world, vault=vault))

@@ -135,6 +135,22 @@ def test_a_much_later_outage_costs_healthy_tasks_no_try():
     assert day.record.seconds["api"][-1].works
 
 
+def test_tries_that_end_without_a_verdict_do_not_blame_the_version(monkeypatch):
+    monkeypatch.setattr("bridge.decide.rollout.recovery.MOST_ON_HEALTHY", 0)
+    day = day_of("away-15s", 200)
+    assert sent(day) == ["db2", "db1"]
+    (why,) = newest(day).quarantines(By.SERVICE).values()
+    assert "only `retry` starts another" in why
+
+
+def test_a_service_that_has_recovered_has_its_try_while_a_neighbour_stays_down():
+    day = day_of("pool,shared,away-15s", -5)
+    day.bridge.configure_rollout(max_in_flight=3)
+    day.locked_out.add("web")
+    run(day, 300)
+    assert [task.values for task in day.record.seconds["api"][-1].tasks] == [("db2",)]
+
+
 def test_an_operators_rollback_ends_the_tries():
     day = day_of("away-9m", 15)
     day.stack.scale()

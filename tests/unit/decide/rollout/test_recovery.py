@@ -7,6 +7,7 @@ import pytest
 
 from bridge.decide.status.advice import next_steps
 from bridge.model.advice.step import Command, Write
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import By, aside_label
 from tests.support.fakes import POISON, Failing
 from tests.support.one_service import OneService
@@ -226,3 +227,12 @@ def test_a_good_version_that_swarm_rolls_back_in_an_outage_comes_again():
     scene.seconds_pass(25)
     database_is_back(scene, "db1")
     scene.until(lambda: scene.up == ["db2"], 90)
+
+
+@pytest.mark.parametrize("kind", [None, ServiceKind.SERVER])
+def test_vanishing_tasks_bring_advice_on_the_kind_only_if_it_is_not_set(kind):
+    shop = OneService(kind=kind)
+    shop.swarm.keep_history(1)
+    shop.swarm.rejected.add("db1")
+    shop.until(lambda: "keep vanishing" in shop.plan.conditions[0].message, 200)
+    assert ("`kind: worker`" in shop.plan.conditions[0].message) == (kind is None)

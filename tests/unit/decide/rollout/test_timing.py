@@ -79,3 +79,11 @@ def test_a_running_update_is_an_outage_once_a_task_has_failed_in_it(ago, is_down
     was_up = {WAS_UP + api.id: timestamp(NOW - 10)}
     world = world_of(document(2), versions("db", GOOD, was_up), [api], tasks)
     assert bool(plan_of(DESIRED, world).rollouts["api"].down_after) == is_down
+
+
+def test_no_task_is_late_once_the_service_is_scaled_to_0():
+    api = service_of("api", "db_v2", desired_tasks=0)
+    overdue = {WAS_UP + api.id: f"{timestamp(NOW - 70)} {timestamp(NOW - 10)}"}
+    world = world_of(document(2), versions("db", GOOD, GOOD | overdue), [api])
+    (service,) = plan_of(DESIRED, world).conditions[0].services
+    assert (service.state, bool(service.hidden_failure)) == (State.SYNCED, False)
