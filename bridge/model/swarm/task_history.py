@@ -176,9 +176,8 @@ class Slot:
             if outcome == TaskOutcome.COMPLETED and task.seen > failures[-1].seen:
                 return False
             has_run = outcome in (TaskOutcome.REPLACED, TaskOutcome.LOST)
-            if task.state == "running" or (
-                has_run and task.seen > failures[-1].seen + steady_after
-            ):
+            life = task.seen - max(task.created, failures[-1].seen)
+            if task.state == "running" or (has_run and life > steady_after):
                 return False
         return True
 
