@@ -64,6 +64,12 @@ CASES = {
     "nor does a deploy that sends a broken service back": (
         "global,rollback,slow-start,pool-12m,leak,broken,deploys,redeploys"
     ),
+    "a paused rollback ends once its tasks stay up": (
+        "3-tasks,check-30-30-3,unhealthy,leak,broken,away-9m,after-10s,forces"
+    ),
+    "two restarts hide no outage": (
+        "3-attempts,check-30-10-10,pool-12m,no-alias,revoked,second-key-revoked,away-20m,after-100s"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }
 

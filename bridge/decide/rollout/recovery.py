@@ -219,16 +219,26 @@ def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     return binding.held(Reason.TRIED_ALONE, message, waits=True)
 
 
+def _is_back_after_failure(rollout: ServiceRollout) -> bool:
+    """Return whether the latest update is a rollback; one that an operator chose stays theirs."""
+    status = rollout.status
+    if not (status.only_rolls_back and any(c.is_intact(rollout.service) for c in status.changes)):
+        return False
+    targets = (rollout.bindings[change.secret].target for change in status.changes)
+    return not any(version.rolled_back for target in targets for version in target.mirrors)
+
+
 def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
-    """Let a version without a verdict bake if all tasks are up on it despite Swarm's pause."""
+    """Let a try or a rollback bake if all tasks are up on it despite Swarm's pause."""
     service, progress = rollout.service, rollout.observed.progress
     if service.update not in PAUSED or progress.lacks_tasks or progress.others:
         return None
     token = timestamp(service.update_started)
+    is_back = _is_back_after_failure(rollout)
     for version in rollout.versions:
         tries = version.tries_on(service.id)
         is_open = tries and service.has_frame(tries.frame) and version.has_a_try_left(service.id)
-        if is_open and service.woken != token and rollout.has_stayed_up:
+        if (is_open or is_back) and service.woken != token and rollout.has_stayed_up:
             return WakeUpdater(
                 service_id=service.id,
                 service_name=service.name,
