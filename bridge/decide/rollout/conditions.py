@@ -472,7 +472,7 @@ def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
     """Report a service that failed on an operator's rollback target, and has another version."""
     target, current, service_id = binding.target, binding.current, rollout.service.id
     chosen = target.chosen
-    if chosen is None or current is None or chosen in (current, target.mirrors[0]):
+    if chosen is None or current is None or chosen == current:
         return
     if (mark := chosen.aside_for(service_id)) and mark.by in FAILURES:
         text = f"it could not be rolled back to {chosen.docker_name}: {mark.why}"
