@@ -71,7 +71,7 @@ def _looks_healthy_after_a_seal(record):
 
 def _two_wrong_credentials_in_a_row(record):
     row = record.row
-    return row.is_leased and (row.value, row.neighbour) == ("wrong", "broken")
+    return row.is_leased and row.value == "wrong" and row.faults > 1
 
 
 def _updates_take_minutes(record):
@@ -132,9 +132,9 @@ ACCEPTED = (
         {"no harm": 240},
     ),
     Accepted(
-        "A broken neighbour has caused one wrong credential, and `rotate` replaces it by another.",
+        "After a second fault, a role issues its next wrong credential before the service is back.",
         _two_wrong_credentials_in_a_row,
-        {"no harm": 120},
+        {"no harm": 480},
     ),
     Accepted(
         "Slow updates take turns, and a failure delays `unused` or the next credential.",
