@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.configuration.desired import Rollout
+from bridge.model.configuration.probe import Probe
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
@@ -21,6 +22,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.aliases.stack import Stack
 from tests.unit.decide.rollout.candidate_scenes import GOOD, rolled, versions
 from tests.unit.decide.rollout.rollout_scenes import rolls
 
@@ -48,3 +50,13 @@ def test_it_does_not_wait_while_its_own_tasks_fail():
     failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
     task = task_of(service_of("api"), "db", slot=1, created=NOW - 3, seen=NOW - 1, **failed)
     assert updates("running", [task]) == ["api"]
+
+
+@pytest.mark.parametrize("verify", [(), (Probe(services="*", http="http://{service}/"),)])
+def test_a_bake_between_deploys_does_not_replace_the_verification(verify):
+    stack = Stack(bake=30.0, max_in_flight=3)
+    stack.desired = replace(stack.desired, verify=verify)
+    stack.refuted.update(stack.ids)
+    stack.write("p2")
+    stack.deploy_every(2, 50)
+    assert stack.version("db_v2").baked_anywhere == (not verify)

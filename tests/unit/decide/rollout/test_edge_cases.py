@@ -15,7 +15,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.view import Unread
@@ -324,3 +324,35 @@ def test_an_expiring_credential_waits_for_no_pipeline_to_replace_a_dead_one(from
     decision = move_services(targets, frozenset(), Context(desired, world, Memory(), NOW)).decision
     starts_over = any("says nothing about db_v2" in a.why for a in actions_of(decision, Annotate))
     assert starts_over == from_pipeline
+
+
+@pytest.mark.parametrize(("second", "is_set_aside"), [("complete", False), ("failed", True)])
+def test_a_job_whose_second_attempt_works_has_not_failed_on_a_version(second, is_set_aside):
+    job = service_of("api", "db_v2", runs_once=True)
+    tasks = []
+    for number, state in enumerate(("failed", second)):
+        error = "task: non-zero exit (1)" if state == "failed" else ""
+        ended = {"state": state, "desired_state": "shutdown", "seen": NOW - 9 + number}
+        tasks.append(task_of(job, "db_v2", number=number, error=error, **ended))
+    plan = plan_of(DESIRED, world_with(GOOD, {}, on="db_v2", tasks=tasks, runs_once=True))
+    assert (Reason.ROLL_FAILED in reasons(actions_of(plan, Annotate))) == is_set_aside
+
+
+def test_one_suspect_waits_for_a_healthy_service_even_on_an_unproven_version():
+    plan = plan_of(DESIRED, world_with({}, quarantine(By.SUSPECT), tasks=[]))
+    assert (sent(plan), reasons(plan.holds)) == ([], [Reason.TRIED_ALONE])
+
+
+def test_a_version_that_is_superseded_gets_no_further_try():
+    failed = GOOD | opened("db_v1", unhealthy=True)
+    world = world_with(GOOD, failed, {}, update=UpdateState.ROLLBACK_COMPLETED)
+    (label,) = quarantine(By.SERVICE)
+    (note,) = (each for each in actions_of(plan_of(DESIRED, world), Annotate) if label in each.put)
+    assert not Quarantine.read(note.put[label]).is_undecided
+
+
+def test_a_lost_file_is_restored_without_settling():
+    desired = desired_of("api", rollout=Rollout(settle=9000, settle_max=9000))
+    secret = secret_of(1, labels=GOOD | opened(done="t"), age=100)
+    world = world_of(document(1), [secret], [service_of("api")])
+    assert sent(plan_of(desired, world)) == [["db_v1"]]

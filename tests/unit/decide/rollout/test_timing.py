@@ -6,15 +6,33 @@ import pytest
 
 from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
+from bridge.model.stored.marks import By
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import WAS_UP
-from tests.support.builders import NOW, desired_of, document, plan_of, service_of, task_of, world_of
+from tests.support.builders import (
+    NOW,
+    actions_of,
+    desired_of,
+    document,
+    plan_of,
+    service_of,
+    task_of,
+    world_of,
+)
 from tests.support.one_service import OneService
-from tests.unit.decide.rollout.candidate_scenes import GOOD, MOVES, rolled, sent, versions
+from tests.unit.decide.rollout.candidate_scenes import (
+    GOOD,
+    MOVES,
+    quarantine,
+    rolled,
+    sent,
+    versions,
+)
 
 DESIRED = desired_of("api")
 
@@ -87,3 +105,12 @@ def test_no_task_is_late_once_the_service_is_scaled_to_0():
     world = world_of(document(2), versions("db", GOOD, GOOD | overdue), [api])
     (service,) = plan_of(DESIRED, world).conditions[0].services
     assert (service.state, bool(service.hidden_failure)) == (State.SYNCED, False)
+
+
+def test_a_rollback_carries_on_when_the_service_was_last_up():
+    api = service_of("api", "db_v2")
+    was_up = {WAS_UP + api.id: timestamp(NOW - 70)}
+    failed = rolled("db_v1") | quarantine(By.FAILURE) | was_up
+    plan = plan_of(DESIRED, world_of(document(2), versions("db", GOOD, failed), [api], []))
+    (note,) = (each for each in actions_of(plan, Annotate) if each.docker_name == "db_v1")
+    assert was_up.items() <= note.put.items()
