@@ -14,6 +14,7 @@ from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.failed_release import failed_release_of
 from bridge.decide.rollout.paging import was_up_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
@@ -224,6 +225,8 @@ def _is_back_after_failure(rollout: ServiceRollout) -> bool:
     status = rollout.status
     if not (status.only_rolls_back and any(c.is_intact(rollout.service) for c in status.changes)):
         return False
+    if failed_release_of(rollout):
+        return False  # the update has brought that release too
     targets = (rollout.bindings[change.secret].target for change in status.changes)
     return not any(version.rolled_back for target in targets for version in target.mirrors)
 

@@ -10,7 +10,7 @@ from bridge.decide.services.files import files_of
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import FileFields, Rollout
 from bridge.model.configuration.window import Window
-from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
@@ -356,3 +356,16 @@ def test_a_lost_file_is_restored_without_settling():
     secret = secret_of(1, labels=GOOD | opened(done="t"), age=100)
     world = world_of(document(1), [secret], [service_of("api")])
     assert sent(plan_of(desired, world)) == [["db_v1"]]
+
+
+@pytest.mark.parametrize(("release", "is_resumed"), [("first", True), ("faulty", False)])
+def test_a_paused_rollback_is_not_resumed_with_a_failed_release(release, is_resumed):
+    api = service_of("api", "db_v1")
+    failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
+    tasks = [
+        task_of(api, "db_v1", slot=1, release="first", created=NOW - 900, seen=NOW - 900),
+        task_of(api, "db_v1", number=2, slot=1, release=release, created=NOW - 200, **failed),
+    ]
+    labels = GOOD | opened(back=True), quarantine(By.SERVICE)
+    world = world_with(*labels, tasks=tasks, update=UpdateState.PAUSED, update_started=NOW - 201)
+    assert bool(actions_of(plan_of(DESIRED, world), WakeUpdater)) == is_resumed
