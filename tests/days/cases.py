@@ -70,6 +70,10 @@ CASES = {
     "two restarts hide no outage": (
         "3-attempts,check-30-10-10,pool-12m,no-alias,revoked,second-key-revoked,away-20m,after-100s"
     ),
+    "a suspect's rollback hides no outage": (
+        "global,start-first,3-attempts,check-30-10-10,unhealthy,pool,role,revoked,broken,sealed,"
+        "after-100s,redeploys"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }
 

@@ -243,7 +243,7 @@ def _labelled_unhealthy_at(rollout: ServiceRollout) -> Iterator[float]:
             record, mark = version.open_record(service_id), version.aside_for(service_id)
             if record and record.unhealthy:
                 yield moment(record.at)
-            if mark and mark.by == By.SERVICE:
+            if mark and mark.by in FAILURES:
                 yield moment(mark.at)
 
 
