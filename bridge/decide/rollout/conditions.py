@@ -237,6 +237,8 @@ def _has_not_been_up(rollout: ServiceRollout) -> bool:
 
 def _labelled_unhealthy_at(rollout: ServiceRollout) -> Iterator[float]:
     """Yield when a service was unhealthy; further updates push that out of the task history."""
+    if rollout.service.exits:
+        return  # a job needs no running task
     service_id = rollout.service.id
     for binding in rollout.bindings.values():
         for version in binding.target.own:
