@@ -24,6 +24,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, Tries, aside_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.task_history import RECOVERED
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
 
@@ -158,7 +159,8 @@ def _fails_already(rollout: ServiceRollout, binding: Binding, version: SecretVer
     if not (rollout.unhealthy or is_down):
         if version.leased or rollout.status.changes:
             return False
-        return history.keeps_failing(context.now)
+        loop = history.loop_to_report(context.now)  # all tasks may be up between two crashes
+        return loop is not None and loop.latest.seen > context.now - RECOVERED
     if not history.is_coming_back():
         return True
     if rollout.is_scaling_up:

@@ -66,8 +66,6 @@ def _repairs_among(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
     """Return whether the next update takes a service off something that is known not to work."""
-    if rollout.history.keeps_failing(rollout.context.now):
-        return True
     return any(b.is_rollback or b.damage or b.ends_outage or b.has_ended for b in rollout.ready)
 
 

@@ -324,11 +324,6 @@ class TaskHistory:
         # A loop lasts until its last failure but one is too old to count.
         return FailureLoop(latest, max(failures[-2].seen for failures in loops) + LATELY)
 
-    def keeps_failing(self, now: float) -> bool:
-        """Return whether a loop goes on, even if all tasks are up between two crashes."""
-        loop = self.loop_to_report(now)
-        return loop is not None and loop.latest.seen > now - RECOVERED
-
     def suspected_loop(self, now: float) -> FailureLoop | None:
         """Return a loop that a task history of 2 hides; it may be reported, but proves nothing.
 
