@@ -61,6 +61,9 @@ They would double the time of `make test`, so it leaves them to `make test-simul
 """
 
 EVERYDAY_SIMULATIONS = {
+    "decide/test_several_files.py": (
+        "test_a_rollback_to_a_version_without_a_file_waits_for_the_former_configuration",
+    ),
     "decide/versions/test_damaged.py": (
         "test_an_unspent_approval_does_not_cover_the_next_damaged_version",
     ),

@@ -15,11 +15,12 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.leased import lease_labels
+from bridge.model.stored.marks import By, Quarantine, RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.view import Unread
-from bridge.model.versions.labels import ASKED
+from bridge.model.versions.labels import ASKED, ROLL
 from tests.support.builders import (
     NOW,
     PATH,
@@ -369,3 +370,39 @@ def test_a_paused_rollback_is_not_resumed_with_a_failed_release(release, is_resu
     labels = GOOD | opened(back=True), quarantine(By.SERVICE)
     world = world_with(*labels, tasks=tasks, update=UpdateState.PAUSED, update_started=NOW - 201)
     assert bool(actions_of(plan_of(DESIRED, world), WakeUpdater)) == is_resumed
+
+
+@pytest.mark.parametrize("is_leased", [False, True])
+def test_an_earlier_crash_loop_excuses_no_failure_of_a_leased_credential(is_leased):
+    api = service_of("api", "db_v1", update_started=NOW - 60)
+    failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
+    tasks = [
+        task_of(api, "db_v1", number=1, slot=1, created=NOW - 50, seen=NOW - 35, **failed),
+        task_of(api, "db_v1", number=2, slot=1, created=NOW - 35, seen=NOW - 20, **failed),
+        task_of(api, "db_v1", number=3, slot=1, created=NOW - 20, seen=NOW - 19),
+    ]
+    lease = lease_labels("db/creds/app/2", "accessor", "shop") if is_leased else {}
+    world = world_of(document(2), versions("db", GOOD, lease), [api], tasks)
+    notes = actions_of(decide_with(world), Annotate)
+    (record,) = (note.put[ROLL + api.id] for note in notes if ROLL + api.id in note.put)
+    assert RollRecord.read(record).unhealthy == (not is_leased)
+
+
+@pytest.mark.parametrize(("replicas", "is_good"), [(1, True), (0, False)])
+def test_a_job_does_not_prove_a_version_for_a_server(replicas, is_good):
+    api = service_of("api", "db_v2", desired_tasks=replicas)
+    job = service_of("job", "db_v2", runs_once=True)
+    tasks = [task_of(job, "db_v2", state="complete", desired_state="shutdown")]
+    tasks += [task_of(api, "db_v2")] * replicas
+    world = world_of(document(2), versions("db", GOOD, {}), [api, job], tasks)
+    plan, _ = after(desired_of("api", "job"), world, *range(5))
+    assert any(GOOD.keys() <= note.put.keys() for note in actions_of(plan, Annotate)) == is_good
+
+
+def test_a_rollback_takes_the_former_version_although_it_is_deleted():
+    vault = document(2)
+    deleted = replace(vault.versions[1], deletion_time=NOW - 100)
+    vault = replace(vault, versions={**vault.versions, 1: deleted})
+    secrets = versions("db", GOOD, opened("db_v1") | quarantine(By.FAILURE))
+    world = world_of(vault, secrets, [service_of("api", "db_v2")], [])
+    assert sent(plan_of(DESIRED, world)) == [["db_v1"]]
