@@ -83,7 +83,7 @@ skip-notice:
 		"The tests on a real swarm, which cover most main features, will be skipped: $$why." \
 		"Linters, types and unit tests still run. For the rest, run this as root on Linux."
 
-test: skip-notice needs-test ## Run that, the slower unit tests, chosen ordinary days, and each main feature once on real servers; about five minutes
+test: skip-notice needs-test ## Run that, the slower unit tests, chosen ordinary days, and each main feature once on real servers; five to ten minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
 	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
