@@ -86,6 +86,7 @@ SLOW_UNIT_TESTS = frozenset(
         "decide/rollout/test_proof.py",
         "decide/rollout/test_recovery.py",
         "decide/rollout/test_repairs.py",
+        "decide/rollout/test_split_pair.py",
         "decide/rollout/test_together.py",
         "decide/services/test_health_stops.py",
         # Counting bytecode instructions makes the code several times slower.
