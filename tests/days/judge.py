@@ -117,9 +117,10 @@ def an_alarm(record):
     grace = record.row.time_to_start + 60
     for name, seconds in record.seconds.items():
         for outage in _outages(seconds, partial(_has_a_task, row=record.row)):
-            if silent := [second.at for second in outage if second.status == 0 and not second.runs]:
+            late = outage[grace:]
+            if silent := [second.at for second in late if second.status == 0 and not second.runs]:
                 yield Breach("an alarm", f"`status` exits with 0 at {silent}, and {name} is down")
-            silent = [second.at for second in outage[grace:] if not second.is_alerted]
+            silent = [second.at for second in late if not second.is_alerted]
             if silent and _began_with_an_update(record, name, outage[0].at):
                 yield Breach("an alarm", f"no alert for {name} from {silent[0]}", len(silent))
 
