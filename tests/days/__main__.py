@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import argparse
 import sys
+import traceback
 from itertools import islice
 from multiprocessing import Pool
 
 from tests.days.accepted import unaccepted
 from tests.days.day import play
+from tests.days.judge import Breach
 from tests.days.rows import Row, drawn
 
 
 def judged(row):
-    record = play(row)
-    return row, unaccepted(record), record.timeline
+    try:
+        record = play(row)
+        return row, unaccepted(record), record.timeline
+    except Exception:  # noqa: BLE001 - it fails this row, and the others are still played
+        return row, [Breach("an error", traceback.format_exc())], []
 
 
 def main():

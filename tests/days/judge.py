@@ -37,7 +37,7 @@ def truth(record):
         if code:
             continue
         tasks = [task for name in record.seconds for task in record.second(name, at).tasks]
-        has_correction = any("corrected" in task.values[0] for task in tasks)
+        has_correction = any("corrected" in value for task in tasks for value in task.values)
         if (secret, record.row.value) == ("db", "wrong") and not has_correction:
             yield Breach("truth", f"at {at}, `wait` confirms a wrong value")
             return
