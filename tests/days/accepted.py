@@ -137,6 +137,11 @@ ACCEPTED = (
         {"no harm": 480},
     ),
     Accepted(
+        "Deploys come faster than a check fails, and delay the verdict on both wrong credentials.",
+        lambda record: _two_wrong_credentials_in_a_row(record) and record.row.event == "deploys",
+        {"no harm": 720},
+    ),
+    Accepted(
         "Slow updates take turns, and a failure delays `unused` or the next credential.",
         _updates_take_minutes,
         {"an end": 1800},
