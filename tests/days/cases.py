@@ -87,6 +87,9 @@ WITH_EXCEPTIONS = {
     "a slot that Swarm has given up on is reported": (
         "global,3-attempts,slow-start,one-probe,pool,revoked,shared,away-20m,during,redeploys"
     ),
+    "a crash loop waits for no rollout": (
+        "global,check-10-5-3,one-probe,revoked,slow,sealed,after-10s,forces"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

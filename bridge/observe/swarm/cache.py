@@ -3,7 +3,8 @@
 The engine sends an event for each change of a service, a Docker secret, a config or a node, but not
 of a task. So between two full reads the bridge reads only objects that an event named, and services
 whose tasks are being replaced. In an idle swarm that is nothing. A recently rotated service may
-still crash on its new value, so its tasks are read every ``RECENT`` seconds (I16).
+still crash on its new value, so its tasks are read every ``RECENT`` seconds (I16). So are those of
+a service in a crash loop that awaits a new value.
 
 Events are only hints: the engine forgets them when it restarts, and may lose some when the managers
 elect another leader. So the whole swarm is read again
@@ -42,7 +43,7 @@ WHOLE = 60.0
 """Seconds between two full reads."""
 
 RECENT, RECENT_AT_MOST = 3.0, 15.0
-"""Seconds between reads of recently rotated services: per ``MOST_SERVICES``, and at most."""
+"""Seconds between reads of services that may fail soon: per ``MOST_SERVICES``, and at most."""
 
 MOST_SERVICES = 50
 MOST_SECRETS = 10
@@ -195,7 +196,7 @@ class SwarmCache:
 
     @property
     def due(self) -> float:
-        """The time to read the recently rotated services; infinity if there are none."""
+        """The time to read the services that may fail soon; infinity if there are none."""
         if not self._recent:
             return inf
         batches = ceil(len(self._recent) / MOST_SERVICES)
@@ -263,11 +264,11 @@ class SwarmCache:
         ids, changed = self._derived.follow(observation.view, observation.rollout)
         self._observation = observation
         self._moving = (self._moving - ids) | moving(changed, self._instance)
-        self._recent = (self._recent - ids) | rotated_lately(changed, self._instance)
+        self._recent = (self._recent - ids) | _may_fail_soon(changed, self._instance)
         if now is not None:
             self._full_read_at = self._recent_at = now
             if self._recent:
-                self._recent = rotated_lately(self.view, self._instance)
+                self._recent = _may_fail_soon(self.view, self._instance)
 
 
 def moving(view: SwarmView, instance: str) -> frozenset[str]:
@@ -303,6 +304,25 @@ def _awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
         if version.quarantined and version in view.mirrors_of(instance, version.secret)[:1]:
             ids.update(filter(version.is_undecided_for, version.about))
     return ids & view.service_by_id.keys()
+
+
+def _may_fail_soon(view: SwarmView, instance: str) -> frozenset[str]:
+    return rotated_lately(view, instance) | _failing_on_former_versions(view, instance)
+
+
+def _failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
+    """Return the ids of the services in a crash loop that lack a secret's newest version.
+
+    They wait for no place while they are down, and each full read may miss those seconds.
+    """
+    ids = set()
+    for version in view.mirrors:
+        if version.instance != instance or version in view.mirrors_of(instance, version.secret)[:1]:
+            continue
+        for service in view.services_by_secret.get(version.id, ()):
+            if view.history_of(service).loop_to_report(view.as_of):
+                ids.add(service.id)
+    return ids
 
 
 def rotated_lately(view: SwarmView, instance: str) -> frozenset[str]:
