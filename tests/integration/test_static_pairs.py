@@ -234,3 +234,32 @@ def test_the_good_password_stays_while_a_service_crashes_on_the_newer_one(
     leased.settle_on(3)
     assert _roles(leased)[3] == "b"
     assert bridge.lines("rolling_back")
+
+
+@pytest.mark.acceptance
+def test_a_pair_that_an_outage_has_split_ends_its_rotation(lab: Lab, make: Make) -> None:
+    """I11. No role is idle for a successor, so ``worker`` tries the same password again."""
+    leased, worker = make(services=("api", "worker")), lab.name("worker")
+    outage = lab.folder / "control" / "outage"
+    outage.parent.mkdir()
+    lab.service("api", replicas=1)
+    lab.service(
+        "worker",
+        replicas=1,
+        command=["sh", "-c", "test ! -e /control/outage && exec sleep 3600"],
+        update={"Order": "stop-first"},
+        Mounts=[{"Type": "bind", "Source": str(outage.parent), "Target": "/control"}],
+    )
+    bridge = lab.start()
+    leased.settle_on(1)
+    former = leased.credential("worker")
+
+    outage.touch()
+    leased.ask()
+    bridge.wait_for("set_aside", service=worker, reason="ServiceUnhealthy")  # it fails on v1 too
+    eventually(lambda: (leased.refers_to("api"), leased.refers_to("worker")) == (2, 1))
+    outage.unlink()
+
+    eventually(lambda: leased.is_settled_on(2), seconds=180)
+    assert leased.can_login(leased.credential("worker"))
+    assert not leased.can_login(former)

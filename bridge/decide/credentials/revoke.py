@@ -154,7 +154,7 @@ def _is_obsolete(
     # An operator may ask to retry a version of a KV path.
     if not target.secret.leased:
         return False
-    # A failed generation is never tried again (I11).
+    # Once no service has a failed generation, its successor is tried instead (I11).
     if failed(version):
         return True
     return bool(newer) and not _is_rollback_target(version, newer)

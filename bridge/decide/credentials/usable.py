@@ -146,7 +146,7 @@ def update_may_be_the_cause(service: Service, context: Context) -> bool:
 
 
 def failed_for(version: SecretVersion) -> set[str]:
-    """Return the ids of the services that failed on it and get no further try; "" for all."""
+    """Return the ids of the services that failed on it, other than as a suspect; "" for all."""
     return set(version.quarantines(By.FAILURE, By.SERVICE))
 
 

@@ -27,6 +27,7 @@ from bridge.model.swarm.service import Service
 from bridge.model.swarm.task_history import RECOVERED
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
+from bridge.model.versions.source import Ending
 
 REASONS = {
     By.FAILURE: Reason.ROLL_FAILED,
@@ -275,13 +276,13 @@ def quarantine(
     """Quarantine a version for the service, or with ``everywhere`` for all services.
 
     Args:
-        undecided: Whether it may be tried again. A failed generation gets a successor instead.
+        undecided: Whether it may be tried again, unless it gets a successor instead.
         late: See ``Tries.is_late``.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
     # A failure has them too, since the former version may yet fail as well.
-    if (undecided or by == By.FAILURE) and not version.leased:
+    if (undecided or by == By.FAILURE) and not _gets_a_successor(version, rollout):
         tries = version.tries_on(service.id) or Tries(frame=service.frame, at=at)
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)
@@ -291,6 +292,18 @@ def quarantine(
     if mark.is_undecided and "" in version.failed_services:
         drop = frozenset({aside_label()})  # `on_failure: all` applies to a verdict
     rollout.notes.append(Annotate.on(version, reason=REASONS[by], why=why, put=put, drop=drop))
+
+
+def _gets_a_successor(version: SecretVersion, rollout: ServiceRollout) -> bool:
+    """Return whether another credential can surely be issued if a service fails on this one."""
+    if not version.leased:
+        return False
+    source = version.identity.source
+    if source.ending != Ending.ROTATION or source.is_renewed_by_vault:
+        return True
+    # A static pair has no third role, so none is idle if another service keeps this password.
+    mappings = rollout.bindings[version.secret].target.secret.services
+    return all(mapping.service == rollout.service.name for mapping in mappings)
 
 
 def make_final(rollout: ServiceRollout, version: SecretVersion, mark: Quarantine) -> None:

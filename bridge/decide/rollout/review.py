@@ -16,7 +16,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, Task, UpdateState
 from bridge.model.swarm.task_history import CRASHES, FAILED_RUNS
 from bridge.model.text.times import moment
-from bridge.model.versions.source import Ending
 
 
 def review(rollout: ServiceRollout, phase: Phase) -> None:
@@ -35,8 +34,6 @@ def review(rollout: ServiceRollout, phase: Phase) -> None:
                 _end_spent_tries(rollout, binding, version, mark)
             elif mark.by == By.FAILURE or mark.tried or _was_reverted(version, mark):
                 _review_mark(rollout, binding, version, mark, phase)
-            elif mark.by == By.SERVICE and _can_have_no_successor(version, binding, rollout):
-                _try_after_cure(rollout, version, mark)
 
 
 def _is_open(mark: Quarantine, version: SecretVersion, rollout: ServiceRollout) -> bool:
@@ -57,31 +54,6 @@ def _was_reverted(version: SecretVersion, mark: Quarantine) -> bool:
     return mark.by == By.SERVICE and bool(version.good) and not version.leased
 
 
-def _can_have_no_successor(
-    version: SecretVersion, binding: Binding, rollout: ServiceRollout
-) -> bool:
-    """Return whether other services keep the role of a static pair that a successor would need."""
-    if version.good or version.identity.source.ending != Ending.ROTATION:
-        return False
-    if version != binding.target.mirrors[0] or version.id in binding.target.ended:
-        return False
-    return version.id in rollout.context.swarm.services_by_secret
-
-
-def _try_after_cure(rollout: ServiceRollout, version: SecretVersion, mark: Quarantine) -> None:
-    """Give a version one try alone once the service has baked on another secret's newest one."""
-    service_id = rollout.service.id
-    for binding in rollout.bindings.values():
-        other = binding.current
-        if other is None or other not in binding.target.mirrors[:1]:
-            continue
-        is_later = (other.rolled_at(service_id) or 0.0) > moment(mark.at)
-        if is_later and other.has_baked(service_id):
-            why = f"{mark.why}; the service has recovered on {other.docker_name}"
-            records.quarantine(rollout, version, By.SUSPECT, why)
-            return
-
-
 def _end_spent_tries(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, mark: Quarantine
 ) -> None:
@@ -99,7 +71,7 @@ def _review_mark(
     phase: Phase,
 ) -> None:
     is_refuted = _rollback_has_failed(rollout, binding, phase)
-    # Neither a generation nor the verdict of a release up to 0.5.0 gets another try.
+    # A generation with a successor gets no other try, nor does a verdict of a release up to 0.5.0.
     may_be_tried = mark.tries is not None or _was_reverted(version, mark)
     if may_be_tried:
         later = _tasks_after(version, mark, rollout)

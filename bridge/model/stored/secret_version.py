@@ -328,9 +328,12 @@ class SecretVersion:
         return quarantine is not None and (not causes or quarantine.by in causes)
 
     def is_undecided_for(self, service_id: str) -> bool:
-        """Return whether a service has failed both with the version and without it."""
+        """Return whether a service has failed with the version and without it, and tries again."""
         quarantine = self.aside_for(service_id)
-        return quarantine is not None and quarantine.is_undecided
+        if quarantine is None or not quarantine.is_undecided:
+            return False
+        # While no service keeps a generation, each try would only postpone its successor.
+        return self.leased is None or self.baked_anywhere
 
     def tries_on(self, service_id: str) -> Tries | None:
         """Return the tries that a service's quarantine records."""

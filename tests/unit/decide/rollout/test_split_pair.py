@@ -1,4 +1,6 @@
-"""A static pair whose new password was set aside while another credential did not work."""
+"""A static pair whose new password was set aside for one of its two services."""
+
+import json
 
 import pytest
 
@@ -12,7 +14,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.reasons import State
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import By, aside_label
 from bridge.operate.requests import Operator
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.static.source import StaticRoles
@@ -59,10 +61,22 @@ class Shop(Bench):
         self.vault.leases.revoked(lost.leased.lease)
         self.swarm.spoil(lost.id, POISON)
         self.books_fails_on |= {"reports_v1", "reports_v2"}
-        operator = Operator(self.swarm, self.desired, clock=self.clock)
-        operator.rotate("pair", "", at_once=False, first=False)
+        self.operator().rotate("pair", "", at_once=False, first=False)
+        return self.versions_within(200)
+
+    def split(self, outage=25):
+        """Let ``books`` fail on both passwords, until it has just recovered on the former one."""
+        self.books_fails_on |= {"pair_v1", "pair_v2"}
+        self.operator().rotate("pair", "", at_once=False, first=False)
+        assert self.versions_within(outage)[-2:] == ["pair_v2", "pair_v1"]
+        self.books_fails_on.clear()
+
+    def operator(self):
+        return Operator(self.swarm, self.desired, clock=self.clock)
+
+    def versions_within(self, seconds):
         had = ["pair_v1"]
-        for _ in range(100):
+        for _ in range(seconds):
             self.seconds_pass(1)
             references = secrets_of(self.swarm.service(self.books)["Spec"]["TaskTemplate"])
             (name,) = (r["SecretName"] for r in references if r["File"]["Name"] == "pair")
@@ -94,3 +108,52 @@ def test_a_password_that_fails_alone_too_gets_no_further_try(shop):
     assert had[-1] == "pair_v1"
     assert had.count("pair_v2") <= 3  # its rollout, a try in the outage, and one after that
     assert shop.newest("pair").is_quarantined_for(shop.books, By.FAILURE)
+
+
+@pytest.mark.parametrize("max_in_flight", [1, 2])
+def test_the_rotation_ends_after_an_outage_of_one_service(shop, max_in_flight):
+    shop.configure_rollout(max_in_flight=max_in_flight)
+    shop.split(outage=120)
+    assert shop.versions_within(150) == ["pair_v1", "pair_v2"]
+    assert {condition.state for condition in shop.plan.conditions} == {State.SYNCED}
+
+
+def test_the_try_waits_for_resume(shop):
+    shop.split()
+    shop.operator().pause("pair", "")
+    assert shop.versions_within(150) == ["pair_v1"]
+    shop.operator().resume("pair", "")
+    assert shop.versions_within(30) == ["pair_v1", "pair_v2"]
+
+
+def test_the_try_waits_until_vault_confirms_the_password(shop):
+    shop.split()
+    shop.vault.away = True
+    assert shop.versions_within(150) == ["pair_v1"]
+    shop.vault.away = False
+    assert shop.versions_within(100) == ["pair_v1", "pair_v2"]
+
+
+def test_a_mark_of_an_earlier_release_starts_no_rollout(shop):
+    shop.split()
+    raw = shop.swarm.stored_secrets()[shop.newest("pair").id]
+    labels = dict(raw["Spec"]["Labels"])
+    (key,) = (key for key in labels if key.endswith(aside_label(shop.books)))
+    labels[key] = json.dumps({"by": "service", "at": shop.clock.text, "why": "a task exited"})
+    shop.swarm.set_secret_labels(raw["ID"], raw["Version"]["Index"], "pair_v2", labels)
+    shop.restart()
+    shop.operator().rotate("reports", "", at_once=False, first=False)
+    assert shop.versions_within(200) == ["pair_v1"]
+
+
+def test_a_password_that_no_service_keeps_gets_its_successor(shop, monkeypatch):
+    old = {task["ID"] for task in shop.swarm.live_tasks()}
+
+    def fails(_cluster, task):
+        names = {reference["SecretName"] for reference in secrets_of(task["Spec"])}
+        return task["ID"] not in old and "pair_v3" not in names
+
+    monkeypatch.setattr(Cluster, "_fails", fails)
+    shop.configure_rollout(timeout=120.0, max_in_flight=1)  # longer than the pause between tries
+    shop.operator().rotate("pair", "", at_once=False, first=False)
+    assert shop.versions_within(200)[-1] == "pair_v3"
