@@ -534,7 +534,10 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     # A suspect has one try, and would get the blame for a version that joined it before its proof.
     marks = (change.version.asides.get(rollout.service.id) for change in status.changes)
     is_try = any(mark and mark.tried for mark in marks)
-    has_baked = rollout.baked or (rollout.observed.lacks_only_proof and not is_try)
+    # An alias is switched early to spare a proof further restarts, of which a change brings two.
+    is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
+    needs_proof = is_try or is_on_alias
+    has_baked = rollout.baked or (rollout.observed.lacks_only_proof and not needs_proof)
     baking = status.baked_at is not None and not has_baked
     return status.in_flight or baking or rollout.verdict_pending
 
