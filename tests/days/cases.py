@@ -90,6 +90,19 @@ WITH_EXCEPTIONS = {
     "a crash loop waits for no rollout": (
         "global,check-10-5-3,one-probe,revoked,slow,sealed,after-10s,forces"
     ),
+    "another secret cuts no proof on the alias short": (
+        "global,monitor-180s,check-30-10-10,one-probe,pool-12m,role,wrong,second-key,deploys,"
+        "after-100s"
+    ),
+    "a corrected value hides no outage": (
+        "rollback,slow-start,one-probe,pool-12m,no-alias,wrong,second-key,bad-release,forces"
+    ),
+    "a wait for a place hides no outage": (
+        "monitor-180s,slow-start,unhealthy,no-alias,revoked,shared,release,redeploys"
+    ),
+    "Swarm's rollback makes no broken service look healthy": (
+        "global,rollback,3-attempts,check-30-10-10,unhealthy,role,wrong,broken,release,after-100s"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

@@ -211,10 +211,11 @@ def _last_up_at(rollout: ServiceRollout, version: SecretVersion) -> float:
 
 
 def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the candidates that wait for somebody else's update, or are being rolled out."""
+    """Return the candidates that wait for a place or another update, or are being rolled out."""
     service, changes = rollout.service, rollout.status.changes
-    busy = (hold for hold in rollout.holds if hold.reason == Reason.SERVICE_BUSY)
-    versions = [rollout.bindings[hold.secret].wanted for hold in busy]
+    is_queued = rollout.queued is not None
+    holds = (hold for hold in rollout.holds if is_queued or hold.reason == Reason.SERVICE_BUSY)
+    versions = [rollout.bindings[hold.secret].wanted for hold in holds]
     if not any(times_the_start(change.version, service) for change in changes):
         versions += [change.version for change in changes if not change.was_deferred]
     return [version for version in versions if version and not version.good]

@@ -63,8 +63,11 @@ def _due(rollout: ServiceRollout) -> list[str]:
     starts = [
         task.seen - task.created for task in tasks if task.state == "running" and task.created
     ]
-    if not (starts and service.stops_first and service.unhealthy_after):
+    if not (service.stops_first and service.unhealthy_after):
         return []
+    if not starts:
+        # It is overdue already, and further updates may push the failures out of Swarm's history.
+        return [timestamp(rollout.context.now)] if rollout.history.is_down() else []
     return [timestamp(rollout.context.now + max(0.0, *starts) + _LATE)]
 
 
@@ -126,7 +129,7 @@ def _follow_start(rollout: ServiceRollout, labelled: list[SecretVersion]) -> boo
             rollout.wake.append(moment(due[0]))
         else:
             is_late = True
-            message = f"it has had no task since its update at {at}"
+            message = f"it has no task, and was up until its update at {at}"
             reason = Reason.SERVICE_UNHEALTHY
             rollout.report(version.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
     return is_late

@@ -153,8 +153,8 @@ def _fails_already(rollout: ServiceRollout, binding: Binding, version: SecretVer
     """Return whether a service fails before its update, so that a failure will prove nothing."""
     service, history, context = rollout.service, rollout.history, rollout.context
     interrupted = version.open_record(service.id)
-    if interrupted and interrupted.unhealthy and rollout.cut_short:
-        return True  # the deploy has only brought back what failed before
+    if interrupted and interrupted.unhealthy and (rollout.cut_short or history.is_down()):
+        return True  # a deploy, or Swarm's rollback, has only brought back what failed before
     # Somebody else's update excuses missing tasks, but not a failure that has left none.
     is_down = history.is_down() and not rollout.status.changes
     if not (rollout.unhealthy or is_down):
