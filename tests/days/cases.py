@@ -103,6 +103,12 @@ WITH_EXCEPTIONS = {
     "Swarm's rollback makes no broken service look healthy": (
         "global,rollback,3-attempts,check-30-10-10,unhealthy,role,wrong,broken,release,after-100s"
     ),
+    "a rollback that blames no version ends no alert": (
+        "global,start-first,check-10-5-3,unhealthy,pool-12m,role,revoked,second-key,away-20m"
+    ),
+    "restarts in quick succession hide no outage": (
+        "3-tasks,rollback,3-attempts,check-30-10-10,unhealthy,revoked,shared,deploys,after-100s,forces"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

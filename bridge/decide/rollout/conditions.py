@@ -202,10 +202,14 @@ def _last_up_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     if not rollout.service.stops_first:
         return 0.0  # such an update stops no task before its successor is up
     ends = [0.0]
+    up_at = was_up_at(version, rollout.service.id)
     for task in rollout.history.ended([TaskOutcome.REPLACED]):
-        is_timed = version.id in task.secret_ids and was_up_at(version, rollout.service.id)
-        # ``paging`` reports a task of the bridge's own update that has not come up.
-        if is_timed or task.seen - task.created >= LATELY:
+        shortest_life = LATELY
+        if up_at and version.id in task.secret_ids:
+            # ``paging`` reports the first task of the bridge's own update if it has not come up.
+            is_first = task.created < moment(up_at) + RECOVERED
+            shortest_life = 0.0 if is_first else RECOVERED
+        if task.seen - task.created >= shortest_life:
             ends.append(task.seen)
     return max(ends)
 

@@ -13,7 +13,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.ranks import Rank
-from bridge.model.cycle.rollout import Phase
+from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
@@ -140,6 +140,7 @@ def _drop_labels_once_up(
 ) -> None:
     service, tasks = rollout.service, rollout.observed.tasks
     has_failed = any(version.has_failed for version in labelled)
+    has_failed |= service.update in ROLLED_BACK  # a lost credential leaves the version unblamed
     if has_failed:  # the tasks from before may only live on their connections
         tasks = tuple(task for task in tasks if task.created >= since)
     if not rollout.has_stayed_up_in(tasks, min(1, service.desired_tasks)):
