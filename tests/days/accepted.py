@@ -74,16 +74,6 @@ def _two_wrong_credentials_in_a_row(record):
     return row.is_leased and row.value == "wrong" and row.faults > 1
 
 
-def _restart_fails_beside_working_tasks(record):
-    row = record.row
-    return (row.event, row.value) == ("force", "revoked") and _all_work_when_helped(record)
-
-
-def _wrong_successors_of_a_leak(record):
-    row = record.row
-    return (row.secret, row.value, row.neighbour) == ("leak", "wrong", "second-key")
-
-
 def _updates_take_minutes(record):
     row = record.row
     return row.check == "slow-start" or row.update == "monitor-180s" or bool(record.failures)
@@ -150,16 +140,6 @@ ACCEPTED = (
         "Deploys or `--force` replace tasks before they fail, on each of two wrong credentials.",
         lambda record: _two_wrong_credentials_in_a_row(record) and bool(record.writes),
         {"no harm": 720},
-    ),
-    Accepted(
-        "Tasks fail after `--force`. An update would resume that, and could stop the working ones.",
-        _restart_fails_beside_working_tasks,
-        {"an end": OPERATOR},
-    ),
-    Accepted(
-        "After a leak, a role issues only wrong credentials, and each interrupts a second secret.",
-        _wrong_successors_of_a_leak,
-        {"an end": OPERATOR},
     ),
     Accepted(
         "Slow updates take turns, and a failure delays `unused` or the next credential.",
