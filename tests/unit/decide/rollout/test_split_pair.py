@@ -62,7 +62,7 @@ class Shop(Bench):
         self.swarm.spoil(lost.id, POISON)
         self.books_fails_on |= {"reports_v1", "reports_v2"}
         self.operator().rotate("pair", "", at_once=False, first=False)
-        return self.versions_within(200)
+        return self.versions_within(100)
 
     def split(self, outage=25):
         """Let ``books`` fail on both passwords, until it has just recovered on the former one."""
