@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from bridge.model.reasons import State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import moment
-from bridge.model.versions.labels import GOOD, ROLL, TROUBLE, WOKEN
+from bridge.model.versions.labels import GOOD, ROLL, TROUBLE, WAS_UP, WOKEN
 from bridge.model.versions.names import state_config_name
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.runs import step
@@ -269,15 +269,27 @@ class Promises(CrashLoops):
     def idle_cycles_write_nothing(self, seconds: int) -> None:
         """I5: before and after a restart. Only the label of a resolved problem may be removed."""
         writes, state = len(self.swarm.writes), self.state_labels()
+        labels = self.secret_labels()
         self.seconds_pass(seconds)
         self.restart()
         self.seconds_pass(seconds)
         written = self.swarm.writes[writes:]
+        assert self.secret_labels() <= labels
+        # An outage is over only when a task has outlived its health check, which may take minutes.
+        for name, label, _ in labels - self.secret_labels():
+            assert label.startswith(WAS_UP), (name, label)
+            if f"label {name}" in written:  # one write may remove several
+                written.remove(f"label {name}")
         dropped = state.keys() - self.state_labels().keys()
         assert all(label.startswith(TROUBLE) for label in dropped), dropped
         assert self.state_labels().items() <= state.items()
         assert set(written) <= {f"config {state_config_name('default')}"}, written
         assert len(written) <= len(dropped), written
+
+    def secret_labels(self) -> set[tuple[str, str, str]]:
+        """Return each label of each Docker secret: the secret's name, the key and the value."""
+        specs = (raw["Spec"] for raw in self.swarm.secrets())
+        return {(spec["Name"], *label) for spec in specs for label in spec["Labels"].items()}
 
     def state_labels(self) -> dict[str, str]:
         """Return the labels of the state config."""
