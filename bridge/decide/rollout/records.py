@@ -289,7 +289,7 @@ def quarantine(
     put = {aside_label("" if everywhere else service.id): mark.write()}
     why = f"set aside for {'all services' if everywhere else service.name}: {why}"
     drop: frozenset[str] = frozenset()
-    if mark.is_undecided and "" in version.failed_services:
+    if version.is_undecided_under(mark) and "" in version.failed_services:
         drop = frozenset({aside_label()})  # `on_failure: all` applies to a verdict
     rollout.notes.append(Annotate.on(version, reason=REASONS[by], why=why, put=put, drop=drop))
 

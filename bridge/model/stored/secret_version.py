@@ -330,7 +330,11 @@ class SecretVersion:
     def is_undecided_for(self, service_id: str) -> bool:
         """Return whether a service has failed with the version and without it, and tries again."""
         quarantine = self.aside_for(service_id)
-        if quarantine is None or not quarantine.is_undecided:
+        return quarantine is not None and self.is_undecided_under(quarantine)
+
+    def is_undecided_under(self, quarantine: Quarantine) -> bool:
+        """Return whether a quarantine, which need not be written yet, leads to further tries."""
+        if not quarantine.is_undecided:
             return False
         # While no service keeps a generation, each try would only postpone its successor.
         return self.leased is None or self.baked_anywhere
