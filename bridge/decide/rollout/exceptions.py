@@ -61,6 +61,12 @@ def _is_repair_or_last_resort(binding: Binding) -> bool:
     return binding.is_repair or binding.lost
 
 
+def _is_first_successor(binding: Binding) -> bool:
+    """After a failure, the next credential may well fail too, and take another secret with it."""
+    wanted = binding.wanted
+    return not (wanted and wanted.leased and wanted.leased.tries > 1)
+
+
 _ROLLBACK: _Row = {Need.ROLLBACK: _always}
 _EXPIRING: _Row = {Need.EXPIRING: _always}
 _OUTAGE: _Row = {Need.OUTAGE: _always}
@@ -115,7 +121,7 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Need.LEAKED: _always,
+        Need.LEAKED: _is_first_successor,
     },
     Gate.ALIAS_SWITCH: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
     # An update that leaves a dead credential or a broken spec in place is bound to fail (I17).

@@ -21,6 +21,7 @@ ORDINARY = dict.fromkeys(
         "is_repair",
         "repair",
         "ends_outage",
+        "wanted",
     )
 )
 COLUMNS = {
