@@ -66,7 +66,7 @@ def _has_test(test: list[str]) -> list[str]:
 
 def _task_spec(spec: Json) -> Json:
     """Show a task's secrets, and a fingerprint that tells one release from another."""
-    return {**only(spec, _REFERENCES), FRAME: release_of(spec)}
+    return {**only(spec, _REFERENCES | _whole("ForceUpdate")), FRAME: release_of(spec)}
 
 
 _OBJECT = _whole("ID", "Version", "CreatedAt", "UpdatedAt")

@@ -109,6 +109,12 @@ WITH_EXCEPTIONS = {
     "restarts in quick succession hide no outage": (
         "3-tasks,rollback,3-attempts,check-30-10-10,unhealthy,revoked,shared,deploys,after-100s,forces"
     ),
+    "a failed restart holds no new password": (
+        "3-tasks,check-30-10-10,pool,revoked,slow,force,during,forces"
+    ),
+    "a leak's second wrong successor takes no other secret with it": (
+        "3-tasks,check-30-10-10,one-probe,pool,leak,wrong,second-key,deploys,after-10s,forces"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

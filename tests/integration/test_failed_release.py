@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 
 from tests.support.processes import eventually
@@ -68,3 +70,42 @@ def test_the_rotation_waits_for_the_failed_release(lab, cure):
     bridge.wait_for("rolling", version=2)
     bridge.wait_for("converged", version=2)
     assert lab.swarm.read(api, "pw") == ["new"] * 3
+
+
+@pytest.mark.acceptance
+@pytest.mark.parametrize("value", ["new", "wrong"])
+def test_a_failed_restart_gets_the_next_value_and_keeps_a_task(lab, tmp_path, value):
+    api, valid = lab.name("api"), tmp_path / "valid"
+    valid.write_text("old")
+    lab.secret("pw", {"api": {"target": "pw"}})
+    lab.vault.write(lab.mount, "pw", password="old")
+    lab.sync()
+    lab.service("api", replicas=3, secrets=[(lab.name("pw_v1"), "pw")], update=ONE_BY_ONE)
+
+    def log_in_at_the_start(spec):
+        container = spec["TaskTemplate"]["ContainerSpec"]
+        container["Mounts"] = [{"Type": "bind", "Source": str(valid), "Target": "/valid"}]
+        container["Command"] = ["sh", "-c", "grep -qf /valid /run/secrets/pw && exec sleep 9999"]
+        spec["TaskTemplate"]["RestartPolicy"]["Delay"] = 5 * 10**9
+
+    def update_state():
+        return lab.swarm.service(api).get("UpdateStatus", {}).get("State")
+
+    lab.swarm.update_service(api, log_in_at_the_start)
+    eventually(lambda: update_state() == "completed")
+    bridge = lab.start()
+    bridge.wait_for("good", version=1)
+    working = former_tasks(lab)
+    valid.write_text("new")
+    lab.swarm.update_service(api, lambda spec: spec["TaskTemplate"].update(ForceUpdate=1))
+    eventually(lambda: update_state() == "paused")
+
+    lab.vault.write(lab.mount, "pw", password=value)
+
+    bridge.wait_for("rolling", version=2)
+    if value == "new":
+        bridge.wait_for("converged", version=2)
+        assert lab.swarm.read(api, "pw") == ["new"] * 3
+    else:
+        time.sleep(90)  # longer than the pause before a further try
+        assert working & former_tasks(lab)

@@ -34,6 +34,8 @@ def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | Non
     release = failed_release_of(rollout)
     if release is None or _is_retried(rollout) or _may_fail_on_version(rollout, release, binding):
         return None
+    if release.is_restart and _can_spare_tasks(rollout, release):
+        return None  # nothing else has changed, so the value in use may be revoked
     name = rollout.service.name
     if passes(Gate.FAILED_RELEASE, binding):
         rollout.add_forced_notice(binding, f"that resumes a failed release of {name}")
@@ -45,6 +47,12 @@ def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | Non
         f" release still runs {len(release.former)} of {rollout.service.desired_tasks} tasks"
     )
     return binding.held(Reason.RELEASE_FAILED, message, steps=_own_steps(rollout))
+
+
+def _can_spare_tasks(rollout: ServiceRollout, release: FailedRelease) -> bool:
+    """Return whether a task is left if the next update stops as many as are lost already."""
+    lost = rollout.service.desired_tasks - len(release.former)
+    return len(release.former) > lost
 
 
 def _is_retried(rollout: ServiceRollout) -> bool:

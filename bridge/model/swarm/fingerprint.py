@@ -51,9 +51,9 @@ def unforced_frame_of(spec: Mapping[str, Any]) -> str:
 
 
 def release_of(task_spec: Mapping[str, Any]) -> str:
-    """Return a task's template hash, without the placement, whose change need not replace it."""
+    """Return a task's unforced hash, without the placement, whose change need not replace it."""
     template = {key: value for key, value in task_spec.items() if key != "Placement"}
-    return frame_of({"TaskTemplate": template})
+    return unforced_frame_of({"TaskTemplate": template})
 
 
 def setup_of(spec: Mapping[str, Any]) -> str:

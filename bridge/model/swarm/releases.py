@@ -30,11 +30,13 @@ class FailedRelease:
         former: The running tasks of earlier releases.
         has_failures: Whether a task shows a failure. Otherwise only Swarm's pause does.
         recovered_at: When its tasks will have stayed up after all; infinite unless all are running.
+        is_restart: Whether only ``--force`` tells its tasks from the former ones.
     """
 
     former: tuple[Task, ...]
     has_failures: bool
     recovered_at: float
+    is_restart: bool = False
 
 
 def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRelease | None:
@@ -43,7 +45,8 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
     newest = _newest_task(history)
     if newest is None or service.exits:
         return None
-    own_ids = {t.id for t in history.tasks if _is_same_release(t, newest, swarm.mirror_by_id)}
+    alike = [t for t in history.tasks if _is_same_release(t, newest, swarm.mirror_by_id)]
+    own_ids = {task.id for task in alike if task.force_counter == newest.force_counter}
     former = tuple(t for t in history.tasks if t.running and not t.lost and t.id not in own_ids)
     if not former:
         return None
@@ -58,7 +61,12 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
             recovered_at = max(recovered_at, _stayed_up_at(latest, outcomes, history))
     if recovered_at <= now:
         return None
-    return FailedRelease(former=former, has_failures=has_failures, recovered_at=recovered_at)
+    return FailedRelease(
+        former=former,
+        has_failures=has_failures,
+        recovered_at=recovered_at,
+        is_restart=set(former) <= set(alike),
+    )
 
 
 def _newest_task(history: TaskHistory) -> Task | None:

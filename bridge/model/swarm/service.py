@@ -374,6 +374,7 @@ class Task:
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
         release: Fingerprint of its copy of the Spec, see ``release_of``.
+        force_counter: That Spec's count of ``--force``. Guards up to 0.6.0 hide it in ``release``.
     """
 
     id: str
@@ -393,6 +394,7 @@ class Task:
     exit_code: int = 0
     on_paused_node: bool = False
     release: str = ""
+    force_counter: int = 0
 
     @property
     def place(self) -> tuple[int, str]:
@@ -400,8 +402,9 @@ class Task:
         return self.slot, "" if self.slot else self.node
 
     def has_spec_of(self, other: Task) -> bool:
-        """Return whether two tasks have the same secrets and the same release."""
-        return self.secret_ids == other.secret_ids and self.release == other.release
+        """Return whether two tasks have the same secrets, release and count of ``--force``."""
+        is_same_update = self.release == other.release and self.force_counter == other.force_counter
+        return is_same_update and self.secret_ids == other.secret_ids
 
     @property
     def live(self) -> bool:

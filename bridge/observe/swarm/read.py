@@ -606,5 +606,6 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
         release=intern(release_of(raw.get("Spec") or {})),  # many tasks share one
+        force_counter=_force_counter({"TaskTemplate": raw.get("Spec")}),
         created=_seconds(raw.get("CreatedAt")),
     )

@@ -36,6 +36,12 @@ def test_a_task_shows_the_fingerprint_of_its_hidden_release() -> None:
     assert release_of(visible) == release_of(spec) != release_of({"ContainerSpec": {"Image": "i"}})
 
 
+def test_a_task_shows_a_restart_apart_from_its_release() -> None:
+    spec = {"ContainerSpec": {"Image": "hidden"}, "ForceUpdate": 0}
+    visible = shown.only({"Spec": spec | {"ForceUpdate": 1}}, shown.TASK)["Spec"]
+    assert (release_of(visible), visible["ForceUpdate"]) == (release_of(spec), 1)
+
+
 def test_task_errors_do_not_quote_what_a_template_has_read() -> None:
     error = "failed to expand templated secret db_v1: template: expansion:1:3: executing hidden"
     assert "hidden" not in json.dumps(shown.only({"Status": {"Err": error}}, shown.TASK))

@@ -17,8 +17,12 @@ from tests.support.quick_service import QuickService
 
 
 class Released(QuickService):
-    def __init__(self, **settings):
-        super().__init__(5, **settings)
+    def __init__(self, replicas=5, **settings):
+        super().__init__(replicas, **settings)
+
+    def force(self):
+        self.swarm.edit(self.api, lambda spec: spec["TaskTemplate"].update(ForceUpdate=1))
+        self.seconds_pass(10)
 
     def release(self, image=BROKEN_IMAGE, *, seconds=10, **fields):
         def change(spec):
@@ -151,6 +155,36 @@ def test_a_retry_that_does_not_help_is_one_update(delay):
     scene.rotate("p3")
     assert scene.specs == before
     assert scene.advice == ["logs", Command("retry")]
+
+
+def test_a_restart_that_fails_on_a_revoked_value_gets_the_new_one():
+    scene = Released()
+    scene.swarm.sick.add("api")
+    scene.force()
+    scene.vault.write("db", "p2")
+    scene.until(lambda: scene.version == "db_v2", seconds=5)
+    scene.swarm.sick.clear()
+    scene.until(lambda: scene.db.running_version == 2)
+
+
+@pytest.mark.parametrize("replicas", [3, 4, 5, 8])
+def test_a_restart_that_fails_on_any_value_keeps_working_tasks(replicas):
+    scene = Released(replicas)
+    working = {task["ID"] for task in scene.swarm.live_tasks()}
+    scene.swarm.sick.add("api")
+    scene.force()
+    for value in ("p2", "p3", "p4"):
+        scene.rotate(value)
+    assert working & {task["ID"] for task in scene.swarm.live_tasks()}
+    assert exit_code(scene.plan)
+
+
+def test_a_restart_does_not_hide_a_failed_release():
+    scene = Released(9)
+    scene.release()
+    scene.force()
+    scene.rotate()
+    assert (scene.version, scene.db.innermost) == ("db_v1", Reason.RELEASE_FAILED)
 
 
 def test_an_operators_rollback_waits_for_retry_too():
