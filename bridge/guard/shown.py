@@ -101,7 +101,7 @@ _SERVICE = _OBJECT | {
             "Placement": _whole("Constraints"),
             "ContainerSpec": {
                 **_whole("Secrets", "StopGracePeriod"),
-                "Healthcheck": {"Test": _has_test, **_whole(*TIMINGS)},
+                "Healthcheck": {"Test": _has_test, **_whole(*TIMINGS, "StartPeriod")},
             },
         },
     },

@@ -215,11 +215,13 @@ def _last_up_at(rollout: ServiceRollout, version: SecretVersion) -> float:
 
 
 def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the candidates that wait for a place or another update, or are being rolled out."""
+    """Return the candidates that wait for a place or for deploys, or are being rolled out."""
     service, changes = rollout.service, rollout.status.changes
     is_queued = rollout.queued is not None
     holds = (hold for hold in rollout.holds if is_queued or hold.reason == Reason.SERVICE_BUSY)
     versions = [rollout.bindings[hold.secret].wanted for hold in holds]
+    wanted = (binding.wanted for binding in rollout.bindings.values() if binding.swap)
+    versions += [version for version in wanted if version and version.starts_in_vain_on(service.id)]
     if not any(times_the_start(change.version, service) for change in changes):
         versions += [change.version for change in changes if not change.was_deferred]
     return [version for version in versions if version and not version.good]
@@ -236,7 +238,11 @@ def _has_not_been_up(rollout: ServiceRollout) -> bool:
     if any(at > now - LATELY for at in _labelled_unhealthy_at(rollout)):
         return True
     if not changes and rollout.service.update not in ROLLED_BACK:
-        return False  # somebody else's update may have stopped a healthy task
+        # Somebody else's update may have stopped a healthy task, or one that was starting in vain.
+        service, history = rollout.service, rollout.history
+        longest_start = service.start_period + history.steady_after
+        has_failed = any(slot.has_failed_last(longest_start) for slot in history.slots)
+        return has_failed and not service.exits
     return any(rollout.history.recent_failures(now))
 
 

@@ -32,3 +32,8 @@ def time_to_fail(container: Mapping[str, Any]) -> float:
     one_probe = (check.get("Interval") or _INTERVAL) + (check.get("Timeout") or _TIMEOUT)
     all_probes = (check.get("Retries") or _RETRIES) * one_probe
     return float(all_probes + (container.get("StopGracePeriod") or _STOP_GRACE_PERIOD)) / _NANO
+
+
+def start_period(container: Mapping[str, Any]) -> float:
+    """Return the seconds for which failed probes do not count against a task that is starting."""
+    return float((container.get("Healthcheck") or {}).get("StartPeriod") or 0) / _NANO

@@ -175,6 +175,7 @@ class Service:
         serves: Whether a health check or a published port marks it as a server.
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
+        start_period: The seconds that it needs in addition for a task that never was.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
         forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
@@ -229,6 +230,7 @@ class Service:
     constraints: tuple[str, ...] | None = ()
     unhealthy_after: float = 0.0
     forced_frame: str = ""
+    start_period: float = 0.0
 
     def has_frame(self, stored: str) -> bool:
         """Return whether there was no release since a label has stored a template hash."""
