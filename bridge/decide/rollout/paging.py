@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
@@ -173,6 +174,8 @@ def _has_gone_wrong(rollout: ServiceRollout, labelled: list[SecretVersion], sinc
     if not rollout.moving or rollout.status.phase == Phase.FAILED:
         return True
     if any(rollout.history.ended(FAILURES, after=since)):
+        return True
+    if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
         return True
     # Swarm may keep no ended task, and one that never becomes healthy may not end at all.
     for version in labelled:
