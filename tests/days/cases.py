@@ -115,6 +115,19 @@ WITH_EXCEPTIONS = {
     "a leak's second wrong successor takes no other secret with it": (
         "3-tasks,check-30-10-10,one-probe,pool,leak,wrong,second-key,deploys,after-10s,forces"
     ),
+    "`--force` on a task that starts in vain hides no outage": (
+        "rollback,slow-start,unhealthy,revoked,second-key-revoked,sealed,forces"
+    ),
+    "a wait on the alias hides no outage": (
+        "3-attempts,slow-start,pool-12m,leak,wrong,broken,deploys,after-10s,forces"
+    ),
+    "Swarm's slow rollback ends no alert": (
+        "start-first,3-attempts,slow-start,unhealthy,pool-12m,role,revoked,second-key-revoked,"
+        "away-20m,forces"
+    ),
+    "a secret in its proof does not keep a suspect from recovering": (
+        "rollback,check-30-10-10,role,revoked,second-key,away-2m,after-100s,forces"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

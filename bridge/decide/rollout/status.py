@@ -390,10 +390,11 @@ def _may_lose_task(rollout: ServiceRollout, changes: _Changes) -> bool:
         # version a suspect, as on a new service: see ``first_tasks``.
         return True
     proven = all(change.version.is_proved_for(rollout.service.id) for change in changes)
-    undecided = all(
+    # The same tasks carry all open changes, so the others recover along with an undecided one.
+    undecided = any(
         change.version.is_undecided_for(rollout.service.id)
         or recovery.swarm_undid_rollback(rollout.bindings[change.secret])
-        for change in changes
+        for change in rollout.status.changes
     )
     return (proven or undecided) and rollout.baked  # it has recovered since
 
