@@ -128,6 +128,9 @@ WITH_EXCEPTIONS = {
     "a secret in its proof does not keep a suspect from recovering": (
         "rollback,check-30-10-10,role,revoked,second-key,away-2m,after-100s,forces"
     ),
+    "a rollback that Swarm undoes keeps no other secret from its try": (
+        "rollback,3-attempts,slow-start,unhealthy,pool,revoked,second-key-revoked,after-100s,forces"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

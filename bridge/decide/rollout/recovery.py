@@ -125,7 +125,7 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
     now = rollout.context.now
     if not repairs or now < _pause_ends_at(rollout, repairs[0]):
         return ()
-    if any(not binding.alone for binding in rollout.ready):
+    if any(not (binding.alone or _has_had_its_turn(rollout, binding)) for binding in rollout.ready):
         return ()  # a rollback, or a value that it has not had yet, comes first
     if rollout.moving and not rollout.status.only_rolls_back:
         return ()
@@ -135,6 +135,14 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
     # Any of several may be bad, and any of their former values revoked: all, then each alone.
     choices = [repairs, *([binding] for binding in repairs)]
     return choices[count_of_tries(rollout) % len(choices)]
+
+
+def _has_had_its_turn(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether Swarm has undone a rollback since the latest try, which makes it due again."""
+    if not (binding.swap and swarm_undid_rollback(binding)):
+        return False
+    sent_times = rollout.context.memory.rolls.get((rollout.service.id, binding.swap.to_id), ())
+    return any(sent_at > _latest_try_at(rollout) for sent_at in sent_times)
 
 
 def _open_tries(rollout: ServiceRollout) -> Iterator[Tries]:
@@ -152,8 +160,12 @@ def count_of_tries(rollout: ServiceRollout) -> int:
     return max((tries.count for tries in _open_tries(rollout)), default=0)
 
 
+def _latest_try_at(rollout: ServiceRollout) -> float:
+    return max((moment(tries.at) for tries in _open_tries(rollout)), default=0.0)
+
+
 def _pause_ends_at(rollout: ServiceRollout, binding: Binding) -> float:
-    latest = max((moment(tries.at) for tries in _open_tries(rollout)), default=0.0)
+    latest = _latest_try_at(rollout)
     if latest > rollout.context.now + LONGEST_PAUSE:
         return 0.0  # a clock was set back
     if not binding.ends_outage:
