@@ -49,3 +49,17 @@ def test_status_raises_no_alarm_for_a_healthy_release_during_the_proof():
 
     assert not day.record.second("api", 150).runs
     assert day.bridge.status()[0] == 0
+
+
+def test_retry_of_two_secrets_is_not_undone_for_the_failure_before_it():
+    row = Row.named("rollback,slow-start,unhealthy,pool,revoked,second-key-revoked,forces")
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    day.run_until(1400)
+    assert not day.record.seconds["api"][-1].works
+    sent = len(day.record.updates)
+
+    day.bridge.retry(["db", "key"])
+    day.run_until(day.at + 600)
+
+    assert [set(update.after) for update in day.record.updates[sent:]] == [{"db2", "key2"}]
+    assert day.record.ended_at

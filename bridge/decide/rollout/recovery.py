@@ -212,13 +212,30 @@ def swarm_undid_rollback(binding: Binding) -> bool:
     return current.has_a_try_left(service_id) and wanted.is_quarantined_for(service_id, By.SERVICE)
 
 
+def is_tried_in_place(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether new tasks get a version without a verdict, although its rollback is due."""
+    if swarm_undid_rollback(binding):
+        return True
+    service_id, current = binding.service.id, binding.current
+    if not (binding.is_rollback and current and current.has_a_try_left(service_id)):
+        return False
+    # Another secret's version has reached the failing service since, and may be the cure.
+    tries = current.tries_on(service_id)
+    for change in rollout.status.changes:
+        is_later = tries is not None and moment(change.record.at) >= moment(tries.at)
+        is_new = not (change.record.back or change.version.is_quarantined_for(service_id))
+        if is_later and is_new and change.record.unhealthy:
+            return True
+    return False
+
+
 def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
-    """Repeat a rollback that Swarm or a deploy has undone only once a task has failed again."""
+    """Roll back from a version that new tasks are trying only once a task has failed again."""
     service, current, wanted = rollout.service, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
         return None
     by_deploy = binding.on_alias and current.is_undecided_for(service.id)
-    if not (swarm_undid_rollback(binding) or by_deploy):
+    if not (is_tried_in_place(rollout, binding) or by_deploy):
         return None
     now = rollout.context.now
     if rollout.history.is_between_attempts(now) or rollout.observed.refuted:
@@ -226,8 +243,8 @@ def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     if rollout.status.lacks_tasks and now >= rollout.overdue_at:
         return None
     message = (
-        f"it has failed on {wanted.docker_name} too, and keeps {current.docker_name}"
-        " unless a task fails on that"
+        f"{current.docker_name} may be innocent, so it is rolled back to {wanted.docker_name}"
+        " only if another task fails"
     )
     return binding.held(Reason.TRIED_ALONE, message, waits=True)
 

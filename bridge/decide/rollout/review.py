@@ -136,7 +136,7 @@ def call_off_rollback(rollout: ServiceRollout) -> None:
     service = rollout.service
     for version in rollout.versions:
         is_new = version.has_a_try_left(service.id) and version.came_without_rollout(service.id)
-        is_back = recovery.swarm_undid_rollback(rollout.bindings[version.secret])
+        is_back = recovery.is_tried_in_place(rollout, rollout.bindings[version.secret])
         if not (is_new or is_back or version.is_undecided_for(service.id)):
             continue
         if record := version.open_record(service.id):

@@ -393,7 +393,7 @@ def _may_lose_task(rollout: ServiceRollout, changes: _Changes) -> bool:
     # The same tasks carry all open changes, so the others recover along with an undecided one.
     undecided = any(
         change.version.is_undecided_for(rollout.service.id)
-        or recovery.swarm_undid_rollback(rollout.bindings[change.secret])
+        or recovery.is_tried_in_place(rollout, rollout.bindings[change.secret])
         for change in rollout.status.changes
     )
     return (proven or undecided) and rollout.baked  # it has recovered since
