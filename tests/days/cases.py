@@ -131,6 +131,9 @@ WITH_EXCEPTIONS = {
     "a rollback that Swarm undoes keeps no other secret from its try": (
         "rollback,3-attempts,slow-start,unhealthy,pool,revoked,second-key-revoked,after-100s,forces"
     ),
+    "the tasks that came through a failed restart count too": (
+        "3-tasks,monitor-180s,check-30-30-3,pool,no-alias,revoked,force"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

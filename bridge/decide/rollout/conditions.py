@@ -217,14 +217,15 @@ def _last_up_at(rollout: ServiceRollout, version: SecretVersion) -> float:
 def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
     """Return the candidates that wait for a place or for deploys, or are being rolled out."""
     service, changes = rollout.service, rollout.status.changes
-    is_queued = rollout.queued is not None
-    holds = (hold for hold in rollout.holds if is_queued or hold.reason == Reason.SERVICE_BUSY)
-    versions = [rollout.bindings[hold.secret].wanted for hold in holds]
-    wanted = (binding.wanted for binding in rollout.bindings.values() if binding.swap)
-    versions += [version for version in wanted if version and version.starts_in_vain_on(service.id)]
+    versions = []
+    for hold in rollout.holds:
+        wanted = rollout.bindings[hold.secret].wanted
+        is_waiting = rollout.queued is not None or hold.reason == Reason.SERVICE_BUSY
+        if wanted and (is_waiting or wanted.starts_in_vain_on(service.id)):
+            versions.append(wanted)
     if not any(times_the_start(change.version, service) for change in changes):
         versions += [change.version for change in changes if not change.was_deferred]
-    return [version for version in versions if version and not version.good]
+    return [version for version in versions if not version.good]
 
 
 def _has_not_been_up(rollout: ServiceRollout) -> bool:

@@ -51,8 +51,10 @@ def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | Non
 
 def _can_spare_tasks(rollout: ServiceRollout, release: FailedRelease) -> bool:
     """Return whether a task is left if the next update stops as many as are lost already."""
-    lost = rollout.service.desired_tasks - len(release.former)
-    return len(release.former) > lost
+    steady = rollout.history.steady_tasks(rollout.context.now)
+    working = len({task.place for task in (*release.former, *steady)})
+    lost = rollout.service.desired_tasks - working
+    return working > lost
 
 
 def _is_retried(rollout: ServiceRollout) -> bool:

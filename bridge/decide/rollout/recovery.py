@@ -222,9 +222,8 @@ def is_tried_in_place(rollout: ServiceRollout, binding: Binding) -> bool:
     # Another secret's version has reached the failing service since, and may be the cure.
     tries = current.tries_on(service_id)
     for change in rollout.status.changes:
-        is_later = tries is not None and moment(change.record.at) >= moment(tries.at)
-        is_new = not (change.record.back or change.version.is_quarantined_for(service_id))
-        if is_later and is_new and change.record.unhealthy:
+        may_cure = tries is not None and change.may_cure_failure_at(moment(tries.at))
+        if may_cure and not change.version.is_quarantined_for(service_id):
             return True
     return False
 

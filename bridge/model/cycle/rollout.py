@@ -10,6 +10,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
+from bridge.model.text.times import moment
 
 ROLLED_BACK = frozenset(
     (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED, UpdateState.ROLLBACK_PAUSED)
@@ -66,6 +67,11 @@ class SecretChange:
     def is_repair(self) -> bool:
         """Whether it is a rollback, undoes a drift, or met a service that was failing."""
         return self.record.back or self.record.repairs or self.record.unhealthy
+
+    def may_cure_failure_at(self, failed_at: float) -> bool:
+        """Return whether it has moved a failing service forward, at that time or later."""
+        is_later = moment(self.record.at) >= failed_at
+        return is_later and self.was_unhealthy and not self.record.back
 
     def is_intact(self, service: Service) -> bool:
         """Return whether the task template, apart from secrets, still matches the record."""

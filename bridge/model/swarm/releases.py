@@ -45,8 +45,7 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
     newest = _newest_task(history)
     if newest is None or service.exits:
         return None
-    alike = [t for t in history.tasks if _is_same_release(t, newest, swarm.mirror_by_id)]
-    own_ids = {task.id for task in alike if task.force_counter == newest.force_counter}
+    own_ids = _ids_of_update(newest, history, swarm.mirror_by_id)
     former = tuple(t for t in history.tasks if t.running and not t.lost and t.id not in own_ids)
     if not former:
         return None
@@ -65,7 +64,7 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
         former=former,
         has_failures=has_failures,
         recovered_at=recovered_at,
-        is_restart=set(former) <= set(alike),
+        is_restart=all(_is_same_release(task, newest, swarm.mirror_by_id) for task in former),
     )
 
 
@@ -76,6 +75,12 @@ def _newest_task(history: TaskHistory) -> Task | None:
         # The rollback of a `start-first` update creates no task, and only stops the release's.
         tasks = (task for task in tasks if not task.ending)
     return max(tasks, key=attrgetter("created"), default=None)
+
+
+def _ids_of_update(newest: Task, history: TaskHistory, version_ids: Container[str]) -> set[str]:
+    """Return the tasks that neither a release nor ``--force`` separates from the newest one."""
+    alike = (task for task in history.tasks if _is_same_release(task, newest, version_ids))
+    return {task.id for task in alike if task.force_counter == newest.force_counter}
 
 
 def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bool:
