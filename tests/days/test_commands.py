@@ -1,5 +1,6 @@
 """Commands that an operator gives in the course of a day."""
 
+from bridge.operate.requests import Operator
 from tests.days.day import Day
 from tests.days.judge import true_status
 from tests.days.rows import Row
@@ -63,3 +64,18 @@ def test_retry_of_two_secrets_is_not_undone_for_the_failure_before_it():
 
     assert [set(update.after) for update in day.record.updates[sent:]] == [{"db2", "key2"}]
     assert day.record.ended_at
+
+
+def test_a_leak_after_a_failed_rotation_waits_for_no_other_bake():
+    row = Row.named("check-30-10-10,role,wrong,second-key")
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    updates = day.record.updates
+    while not any("key2" in update.after for update in updates) and day.at < day.record.deadline:
+        day.pass_second()
+    assert updates[-1].after == ("db1", "key2")
+
+    operator = Operator(day.bridge.swarm, day.bridge.desired, clock=day.bridge.clock)
+    operator.rotate("db", "", at_once=True, first=False)
+    day.run_until(day.at + 10)
+
+    assert any("db3" in update.after for update in updates)

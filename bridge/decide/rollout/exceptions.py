@@ -61,10 +61,12 @@ def _is_repair_or_last_resort(binding: Binding) -> bool:
     return binding.is_repair or binding.lost
 
 
-def _is_first_successor(binding: Binding) -> bool:
+def _is_no_automatic_retry(binding: Binding) -> bool:
     """After a failure, the next credential may well fail too, and take another secret with it."""
     wanted = binding.wanted
-    return not (wanted and wanted.leased and wanted.leased.tries > 1)
+    is_retry = wanted and wanted.leased and wanted.leased.tries > 1
+    is_requested = wanted and wanted.asked
+    return bool(is_requested or not is_retry)
 
 
 _ROLLBACK: _Row = {Need.ROLLBACK: _always}
@@ -121,7 +123,7 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Need.LEAKED: _is_first_successor,
+        Need.LEAKED: _is_no_automatic_retry,
     },
     Gate.ALIAS_SWITCH: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
     # An update that leaves a dead credential or a broken spec in place is bound to fail (I17).
