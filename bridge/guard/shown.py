@@ -20,6 +20,7 @@ from bridge.model.swarm.fingerprint import (
     frame_of,
     release_of,
     unforced_frame_of,
+    unforced_release_of,
 )
 from bridge.model.swarm.health_check import TIMINGS
 from bridge.model.swarm.service import CRONJOB, STACK
@@ -66,7 +67,11 @@ def _has_test(test: list[str]) -> list[str]:
 
 def _task_spec(spec: Json) -> Json:
     """Show a task's secrets, and a fingerprint that tells one release from another."""
-    return {**only(spec, _REFERENCES | _whole("ForceUpdate")), FRAME: release_of(spec)}
+    return {
+        **only(spec, _REFERENCES | _whole("ForceUpdate")),
+        FRAME: release_of(spec),  # for bridges up to 0.6.0
+        UNFORCED_FRAME: unforced_release_of(spec),
+    }
 
 
 _OBJECT = _whole("ID", "Version", "CreatedAt", "UpdatedAt")

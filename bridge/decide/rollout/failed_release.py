@@ -50,11 +50,11 @@ def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | Non
 
 
 def _can_spare_tasks(rollout: ServiceRollout, release: FailedRelease) -> bool:
-    """Return whether a task is left if the next update stops as many as are lost already."""
+    """Return whether a task is left if an update stops one batch, or as many as are lost."""
     steady = rollout.history.steady_tasks(rollout.context.now)
     working = len({task.place for task in (*release.former, *steady)})
     lost = rollout.service.desired_tasks - working
-    return working > lost
+    return working > lost and 0 < rollout.service.parallelism < working
 
 
 def _is_retried(rollout: ServiceRollout) -> bool:

@@ -51,9 +51,17 @@ def unforced_frame_of(spec: Mapping[str, Any]) -> str:
 
 
 def release_of(task_spec: Mapping[str, Any]) -> str:
-    """Return a task's unforced hash, without the placement, whose change need not replace it."""
-    template = {key: value for key, value in task_spec.items() if key != "Placement"}
-    return unforced_frame_of({"TaskTemplate": template})
+    """Return a task's template hash, without the placement, whose change need not replace it."""
+    return frame_of(_without_placement(task_spec))
+
+
+def unforced_release_of(task_spec: Mapping[str, Any]) -> str:
+    """Return that hash without the counter of ``--force``, unless an older guard hides it."""
+    return unforced_frame_of(_without_placement(task_spec))
+
+
+def _without_placement(task_spec: Mapping[str, Any]) -> dict[str, Any]:
+    return {"TaskTemplate": {key: task_spec[key] for key in task_spec if key != "Placement"}}
 
 
 def setup_of(spec: Mapping[str, Any]) -> str:

@@ -176,6 +176,7 @@ class Service:
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
         start_period: The seconds that it needs in addition for a task that never was.
+        parallelism: How many tasks an update replaces at once; 0 for all.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
         forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
@@ -231,6 +232,7 @@ class Service:
     unhealthy_after: float = 0.0
     forced_frame: str = ""
     start_period: float = 0.0
+    parallelism: int = 1
 
     def has_frame(self, stored: str) -> bool:
         """Return whether there was no release since a label has stored a template hash."""
@@ -375,7 +377,7 @@ class Task:
         rebooted: Whether it ended because its machine lost power or crashed.
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
-        release: Fingerprint of its copy of the Spec, see ``release_of``.
+        release: Fingerprint of its copy of the Spec, see ``unforced_release_of``.
         force_counter: That Spec's count of ``--force``. Guards up to 0.6.0 hide it in ``release``.
     """
 

@@ -33,10 +33,10 @@ from bridge.model.swarm.fingerprint import (
     FRAME,
     fingerprint,
     frame_of,
-    release_of,
     setup_of,
     surroundings_of,
     unforced_frame_of,
+    unforced_release_of,
 )
 from bridge.model.swarm.health_check import start_period, time_to_fail
 from bridge.model.swarm.nodes import Node
@@ -481,6 +481,7 @@ def _service(raw: Json) -> Service | None:
         update_started=_seconds(status.get("StartedAt")),
         update_completed=_seconds(status.get("CompletedAt")),
         stops_first=config.get("Order") != "start-first",
+        parallelism=int(config.get("Parallelism") or 0) if config else 1,
         monitor=_duration(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
         delay=_duration(config.get("Delay") or 0),
         template=fingerprint(spec),
@@ -606,7 +607,7 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         container=_text(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
-        release=intern(release_of(raw.get("Spec") or {})),  # many tasks share one
+        release=intern(unforced_release_of(raw.get("Spec") or {})),  # many tasks share one
         force_counter=_force_counter({"TaskTemplate": raw.get("Spec")}),
         created=_seconds(raw.get("CreatedAt")),
     )

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 
 from bridge.guard import shown
-from bridge.model.swarm.fingerprint import fingerprint, frame_of, release_of
+from bridge.model.swarm.fingerprint import fingerprint, frame_of, release_of, unforced_release_of
 from bridge.model.versions.labels import INSTANCE, LEASE
 from tests.support.builders import generation_secret, leased_world
 
@@ -39,7 +39,8 @@ def test_a_task_shows_the_fingerprint_of_its_hidden_release() -> None:
 def test_a_task_shows_a_restart_apart_from_its_release() -> None:
     spec = {"ContainerSpec": {"Image": "hidden"}, "ForceUpdate": 0}
     visible = shown.only({"Spec": spec | {"ForceUpdate": 1}}, shown.TASK)["Spec"]
-    assert (release_of(visible), visible["ForceUpdate"]) == (release_of(spec), 1)
+    assert (unforced_release_of(visible), visible["ForceUpdate"]) == (unforced_release_of(spec), 1)
+    assert release_of(visible) != release_of(spec)  # an older bridge reads only that
 
 
 def test_task_errors_do_not_quote_what_a_template_has_read() -> None:

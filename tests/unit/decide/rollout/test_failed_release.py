@@ -179,6 +179,18 @@ def test_a_restart_that_fails_on_any_value_keeps_working_tasks(replicas):
     assert exit_code(scene.plan)
 
 
+@pytest.mark.parametrize("parallelism", [0, 4])
+def test_a_failed_restart_holds_an_update_that_may_stop_all_tasks_at_once(parallelism):
+    scene = Released()
+    scene.swarm.sick.add("api")
+    scene.force()
+    stored = scene.swarm._store.services[scene.api]  # noqa: SLF001 - a write would resume the update
+    stored["Spec"]["UpdateConfig"]["Parallelism"] = parallelism
+    scene.restart()
+    scene.rotate()
+    assert (scene.version, scene.db.innermost) == ("db_v1", Reason.RELEASE_FAILED)
+
+
 def test_a_restart_does_not_hide_a_failed_release():
     scene = Released(9)
     scene.release()
