@@ -10,6 +10,7 @@ from math import inf
 from typing import Any
 
 from bridge.keys.durations import duration_text
+from bridge.model.swarm.spec import parallelism_of
 
 Json = Mapping[str, Any]
 
@@ -54,8 +55,7 @@ def advice(
     yield from _shared_data_advice(spec, tasks)
     if is_worker:
         return  # it is down between runs anyway, and Swarm's rollback would undo every update
-    # An UpdateConfig without Parallelism has 0, which means all tasks.
-    parallelism = update.get("Parallelism", 0) if update else 1
+    parallelism = parallelism_of(update)
     if tasks and not start_first and not 0 < parallelism < tasks:
         downtime = _downtime_advice(
             spec,

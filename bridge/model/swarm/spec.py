@@ -189,3 +189,8 @@ def new_file(wanted: FileFields, default_target: str) -> dict[str, Any]:
 def _new_reference(wanted: FileFields, swap: Swap) -> Raw:
     file = new_file(wanted, swap.secret)
     return {"File": file, **swap.at(file["Name"])}
+
+
+def parallelism_of(update_config: Raw) -> int:
+    """Return how many tasks an update replaces at once; 0 for all, as the engine omits that."""
+    return int(update_config.get("Parallelism") or 0) if update_config else 1

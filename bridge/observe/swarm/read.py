@@ -42,6 +42,7 @@ from bridge.model.swarm.health_check import start_period, time_to_fail
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
+from bridge.model.swarm.spec import parallelism_of
 from bridge.model.swarm.vault_server import seems_a_vault_server
 from bridge.model.swarm.view import SwarmView, Unread
 from bridge.model.text.masking import mask_engine_text
@@ -481,7 +482,7 @@ def _service(raw: Json) -> Service | None:
         update_started=_seconds(status.get("StartedAt")),
         update_completed=_seconds(status.get("CompletedAt")),
         stops_first=config.get("Order") != "start-first",
-        parallelism=int(config.get("Parallelism") or 0) if config else 1,
+        parallelism=parallelism_of(config),
         monitor=_duration(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
         delay=_duration(config.get("Delay") or 0),
         template=fingerprint(spec),
