@@ -134,6 +134,9 @@ WITH_EXCEPTIONS = {
     "the tasks that came through a failed restart count too": (
         "3-tasks,monitor-180s,check-30-30-3,pool,no-alias,revoked,force"
     ),
+    "tasks that fail in turn wait behind no slow rollout": (
+        "global,rollback,check-10-5-3,one-probe,no-alias,revoked,slow,release,after-100s"
+    ),
     "a kill makes no worker": (
         "check-30-30-3,one-probe,pool-12m,wrong,second-key-revoked,kill,forces"
     ),

@@ -160,7 +160,7 @@ def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> s
     if rollout.frees_alias:
         return ""  # all services leave the alias in one cycle
     message = f"waits for other services to finish: max_in_flight is {limit}"
-    if rollout.history.is_down():
+    if rollout.history.is_down() or rollout.history.fails_in_every_slot(rollout.context.now):
         return ""
     if rollout.rolls_back and rollout.status.lacks_tasks:
         return ""  # a service that has lost tasks is rolled back at once

@@ -445,6 +445,13 @@ class TaskHistory:
             if has_failed:
                 yield slot
 
+    def fails_in_every_slot(self, now: float) -> bool:
+        """Return whether no task stays up, although some always run because they fail in turn."""
+        if self.service.exits or self.steady_tasks(now) or not self.is_between_attempts(now):
+            return False
+        looping = [slot for slot in self.failing_slots() if len(slot.ended(FAILED_RUNS)) > 1]
+        return len(looping) >= self.service.desired_tasks
+
     def is_between_attempts(self, now: float) -> bool:
         """Return whether a task has just failed, and an update would cut no first start short."""
         failing = list(self.failing_slots())
