@@ -63,6 +63,12 @@ def _deploys_cut_a_leak_short(record):
     return (row.check, row.event, row.secret) == ("slow-start", "deploys", "leak")
 
 
+def _a_second_secret_waits_for_a_leak(record):
+    row = record.row
+    has_company = row.value == "wrong" and row.neighbour.startswith("second-key")
+    return has_company and row.count > 1 and _deploys_cut_a_leak_short(record)
+
+
 def _looks_healthy_after_a_seal(record):
     row = record.row
     looks_healthy = (row.value, row.without_login) == ("revoked", "one-probe")
@@ -125,6 +131,12 @@ ACCEPTED = (
         "Deploys come faster than a task starts, and a leak cannot wait for them to stop.",
         _deploys_cut_a_leak_short,
         {"no harm": 240},
+    ),
+    Accepted(
+        "A leak's wrong successors come before a second secret, and each update takes ten minutes."
+        " `status` reports each failure, and progress in between.",
+        _a_second_secret_waits_for_a_leak,
+        {"an end or an alarm": 3000},
     ),
     Accepted(
         "Tasks fail only while Vault is sealed. The next ones look healthy, and wait their turn.",

@@ -101,9 +101,9 @@ def an_end(record):
     if record.ended_at is None:
         yield Breach("advice", f"it does not end, not even after {record.followed}")
     elif record.status_when_helped == 0:
-        yield Breach(
-            "an alarm", f"at {record.helped_at} it has not ended, and `status` exits with 0"
-        )
+        text = f"at {record.helped_at} it has not ended, and `status` exits with 0"
+        late = inf if record.followed else record.ended_at - record.deadline
+        yield Breach("an end or an alarm", text, late)
     elif record.helped_at is not None:
         yield Breach(
             "an end", f"at {record.helped_at} it needs an operator: {record.followed}", inf
