@@ -66,6 +66,8 @@ def _repairs_among(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
     """Return whether the next update takes a service off something that is known not to work."""
+    if rollout.history.fails_in_every_slot(rollout.context.now):
+        return True
     return any(b.is_rollback or b.damage or b.ends_outage or b.has_ended for b in rollout.ready)
 
 
@@ -160,7 +162,7 @@ def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> s
     if rollout.frees_alias:
         return ""  # all services leave the alias in one cycle
     message = f"waits for other services to finish: max_in_flight is {limit}"
-    if rollout.history.is_down() or rollout.history.fails_in_every_slot(rollout.context.now):
+    if rollout.history.is_down():
         return ""
     if rollout.rolls_back and rollout.status.lacks_tasks:
         return ""  # a service that has lost tasks is rolled back at once
