@@ -18,6 +18,7 @@ from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
 from bridge.model.stored.leased import Leased, lease_digest
 from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord, Tries
+from bridge.model.stored.replaced import Replaced, read_replaced
 from bridge.model.stored.requests import OperatorRequest, Request
 from bridge.model.stored.since import Since
 from bridge.model.stored.stale_deploy import StaleDeploy
@@ -40,6 +41,7 @@ from bridge.model.versions.labels import (
     FLAWS,
     GOOD,
     REMADE,
+    REPLACES,
     REQUESTED,
     RETIRED,
     ROLL,
@@ -56,6 +58,7 @@ from bridge.model.versions.labels import (
 )
 from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import Ending, Identity, Source
+from bridge.model.versions.version_name import VersionName, name_version
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)
@@ -79,6 +82,7 @@ class SecretVersion:
         allowed: The deletion that an operator accepted when rolling back to it.
         same: The id of an earlier Docker secret with equal bytes; empty if none is known.
         since: The first of the consecutive versions with this content; None if unknown.
+        replaces: The versions whose values its rotation takes out of use; empty if unknown.
         asides: Its quarantines, by service id. The empty id applies to all services.
         records: Its rollout records, by service id.
         leased: Its credential, if it is a generation.
@@ -110,6 +114,7 @@ class SecretVersion:
         read_from: The Docker secret that it was parsed from, if any.
         order: The sort key: the identity's order, then the copy number.
         rotation: The name of the rotation to this version: see ``rotation_of``.
+        name: Its name for people.
         events: Pairs of its id and each of its dates that start a timer, in seconds since the
             epoch. The dates come from the clocks of the engine, Vault or another bridge: see
             ``Memory.since``.
@@ -128,6 +133,7 @@ class SecretVersion:
     allowed: Deletion = Deletion.NONE
     same: str = ""
     since: Since | None = None
+    replaces: tuple[Replaced, ...] = ()
     asides: Mapping[str, Quarantine] = field(default_factory=dict)
     records: Mapping[str, RollRecord] = field(default_factory=dict)
     leased: Leased | None = None
@@ -154,11 +160,20 @@ class SecretVersion:
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
+    name: VersionName = field(init=False, repr=False, compare=False)
     events: tuple[tuple[str, float], ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Precompute what every cycle needs, since a version is cached until its labels change."""
         rotation = rotation_of(self.instance, self.secret, self.identity)
+        name = name_version(
+            self.secret,
+            self.identity.version,
+            self.docker_name,
+            has_files=bool(self.file),
+            is_generation=self.identity.source.leased,
+        )
+        object.__setattr__(self, "name", name)
         object.__setattr__(self, "order", (*self.identity.order, self.remade))
         object.__setattr__(self, "rotation", rotation)
         object.__setattr__(self, "events", tuple((self.id, date) for date in self._dates()))
@@ -310,6 +325,13 @@ class SecretVersion:
     def made_before(self, other: SecretVersion) -> bool:
         """Return whether Vault created this version before another, regardless of numbers."""
         return instant(self.identity.created) < instant(other.identity.created)
+
+    def as_replaced_by(self, new: Identity) -> Replaced:
+        """Return the version as an entry of a later one's ``replaces``."""
+        old = self.identity
+        same_life = (old.source, old.path_created) == (new.source, new.path_created)
+        is_unambiguous = old.by_hand or (same_life and old.version < new.version)
+        return Replaced(self.id, self.docker_name, old.version if is_unambiguous else None)
 
     def quarantines(self, *causes: By) -> dict[str, str]:
         """Return the message of each quarantine with one of these causes, by service id.
@@ -594,6 +616,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         allowed=_deletion(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
         same=labels.get(SAME, ""),
         since=Since.read(labels.get(SINCE, "")),
+        replaces=read_replaced(labels.get(REPLACES, "")),
         asides=quarantines_in(marks) or _EMPTY_MAP,
         records=read_by_name(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
         leased=Leased.read(labels),

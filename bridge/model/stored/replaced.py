@@ -1,0 +1,44 @@
+"""The label that lists the versions whose values a rotation takes out of use.
+
+``wait`` names them once the rotation is complete. By then no spec shows which versions services
+had, and a Docker secret may be gone: it was pruned, or an alias has taken its name.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from dataclasses import astuple, dataclass
+
+from bridge.errors import NOT_UNDERSTOOD
+
+
+@dataclass(frozen=True, slots=True)
+class Replaced:
+    """A version that a later one replaces.
+
+    Attributes:
+        number: None if Vault may have given it to another value, as after a path was deleted.
+    """
+
+    id: str
+    docker_name: str
+    number: int | None
+
+
+def write_replaced(versions: Iterable[Replaced]) -> str:
+    """Return the label's value."""
+    return json.dumps([astuple(version) for version in versions], separators=(",", ":"))
+
+
+def read_replaced(text: str) -> tuple[Replaced, ...]:
+    """Parse the label's value; the result is empty if the label is empty or damaged."""
+    if not text:
+        return ()
+    try:
+        return tuple(
+            Replaced(str(secret_id), str(name), None if number is None else int(number))
+            for secret_id, name, number in json.loads(text)
+        )
+    except NOT_UNDERSTOOD:
+        return ()

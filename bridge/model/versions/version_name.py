@@ -1,0 +1,74 @@
+"""Names a version for people.
+
+A team that rotated by hand knows its key as ``api_key_v3``, although it is version 1 in Vault. To
+them "v1" is a key that was retired long ago. So a number stands alone only if the Docker secret's
+name ends in that number.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bridge.model.versions.source import BY_HAND
+
+
+@dataclass(frozen=True, slots=True)
+class VersionName:
+    """A version's name; ``str`` gives it for a sentence: ``api_key_v3 (version 1 in Vault)``.
+
+    Attributes:
+        docker_name: None if the number says it all.
+        is_generation: Whether the bridge counts the number, so that Vault does not know it.
+    """
+
+    number: int
+    docker_name: str | None = None
+    is_generation: bool = False
+
+    @property
+    def short(self) -> str:
+        """The name in one word, for a table: ``v7`` or ``api_key_v3``."""
+        return self.docker_name or f"v{self.number}"
+
+    @property
+    def note(self) -> str | None:
+        """The number in words, if there is one and ``short`` does not give it."""
+        if self.docker_name is None or self.number == BY_HAND:
+            return None
+        if self.is_generation:
+            return f"generation {self.number}"
+        return f"version {self.number} in Vault"
+
+    def __str__(self) -> str:
+        return f"{self.short} ({self.note})" if self.note else self.short
+
+    def spelled(self, word: str = "version") -> str:
+        """Return the name for a text that writes ``version 7`` instead of ``v7``."""
+        return str(self) if self.docker_name else f"{word} {self.number}".lstrip()
+
+
+def name_version(
+    secret: str,
+    number: int,
+    docker_name: str,
+    *,
+    has_files: bool = False,
+    is_generation: bool = False,
+) -> VersionName:
+    """Return the name under which every output shows a version.
+
+    Args:
+        has_files: Whether the bridge may have put a file's name between the secret's and ``_vN``.
+    """
+    ending = f"_v{number}"
+    is_plain = docker_name.endswith(ending) if has_files else docker_name == secret + ending
+    if is_plain and number != BY_HAND:
+        return VersionName(number)
+    return VersionName(number, docker_name, is_generation)
+
+
+def short_name(name: VersionName | None, number: int | None) -> str:
+    """Return a table's cell for a version of which only the number may be known, or nothing."""
+    if number is None:
+        return "-"
+    return (name or VersionName(number)).short
