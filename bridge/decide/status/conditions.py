@@ -31,6 +31,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.engine_phrases import in_plain_words
 from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.version_name import VersionName
 
 
 def build_condition(
@@ -53,6 +54,9 @@ def build_condition(
 
     versions = target.own if target else context.unmapped.get(name, ())
     running = oldest_running(versions, context.world)
+    live = (v for v in reversed(versions) if v.id in swarm.live_ids and v.identity == running)
+    unused = _unused_versions(target, findings, context) if target else []
+    unused_numbers = _unused_numbers(unused, versions)
     advice = NO_ADVICE if _is_quiet(subject, reason, services) else advice_facts(subject, swarm)
     return Condition(
         name=name,
@@ -66,7 +70,10 @@ def build_condition(
         vault_version=subject.vault_version,
         running_version=running.version if running else None,
         versions=_numbers(versions, target),
-        unused=_unused_numbers(target, findings, context) if target else (),
+        unused=unused_numbers,
+        running_name=next((version.name for version in live), None),
+        version_names=tuple(version.name for version in reversed(versions)),
+        unused_names=_unused_names(unused, unused_numbers),
         rotation=_rotation_name(target, context.instance) if target else "",
         created=_content_created(versions, target, context),
         changed=last_change(services, stored),
@@ -115,23 +122,38 @@ def _content_created(
     return running_content_created(versions, context.world, target.secret.ageless_files)
 
 
-def _unused_numbers(target: Target, findings: Findings, context: Context) -> tuple[int, ...]:
-    """Return the numbers of the versions whose value may be revoked, the oldest first.
+def _unused_versions(target: Target, findings: Findings, context: Context) -> list[SecretVersion]:
+    """Return the versions whose value may be revoked, the oldest first.
 
     A mark counts only if this cycle's observation confirms it: withdrawing it takes a cycle.
     """
     reasons = (leading(user.findings).reason for user in findings.users)
     if findings.has_failure or Reason.SERVICE_UNHEALTHY in reasons:
-        return ()  # the version before may be the rollback target
+        return []  # the version before may be the rollback target
     if not any(version.unused for version in target.own[1:]):
-        return ()
+        return []
     newest, *older = target.own
     needed_ids = needed_values(newest, older, context.swarm, context.now)
+    return [v for v in reversed(older) if v.unused and v.id not in needed_ids]
+
+
+def _unused_numbers(
+    unused: Sequence[SecretVersion], versions: Sequence[SecretVersion]
+) -> tuple[int, ...]:
+    if not unused:
+        return ()
     # A path that was deleted counts from 1 again, so one number may stand for several versions.
-    needed = {newest.identity.version}
-    needed.update(v.identity.version for v in older if v.id in needed_ids or not v.unused)
-    numbers = dict.fromkeys(version.identity.version for version in reversed(older))
+    unused_ids = {version.id for version in unused}
+    needed = {version.identity.version for version in versions if version.id not in unused_ids}
+    numbers = dict.fromkeys(version.identity.version for version in unused)
     return tuple(number for number in numbers if number not in needed)
+
+
+def _unused_names(
+    unused: Sequence[SecretVersion], numbers: Sequence[int]
+) -> tuple[VersionName, ...]:
+    # Hand-made versions all have the number 0, but their names do not show it.
+    return tuple(v.name for v in unused if v.identity.by_hand or v.identity.version in numbers)
 
 
 def _rotation_name(target: Target, instance: str) -> str:

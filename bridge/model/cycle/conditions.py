@@ -12,6 +12,7 @@ from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.source import Ending
+from bridge.model.versions.version_name import VersionName, short_name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -81,6 +82,7 @@ class ServiceCondition:
         steps: The next steps, where the usual ones for the reason do not fit.
         outranked: The other findings on the service, in the order of ``Rank``.
         hidden_failure: How the service fails, if its state shows an update or a hold instead.
+        version_name: The name of ``version`` for people.
     """
 
     name: str
@@ -97,6 +99,12 @@ class ServiceCondition:
     steps: Steps = ()
     outranked: tuple[StatusFinding, ...] = ()
     hidden_failure: ServiceFailure | None = None
+    version_name: VersionName | None = None
+
+    @property
+    def shown_version(self) -> str:
+        """The version as a cell of a table."""
+        return short_name(self.version_name, self.version)
 
     @property
     def failure(self) -> ServiceFailure | None:
@@ -237,6 +245,8 @@ class Condition:
         configured: The keys that steps may advise, and that are set already.
         own_steps: The steps of its holds, notices and services that have their own.
         outranked: The other findings on the whole secret, in the order of ``Rank``.
+        running_name, version_names, unused_names: The names for people of ``running_version``,
+            ``versions`` and ``unused``. Versions that share a number have a name each.
     """
 
     name: str
@@ -266,6 +276,14 @@ class Condition:
     configured: frozenset[Setting] = frozenset()
     own_steps: tuple[OwnSteps, ...] = ()
     outranked: tuple[StatusFinding, ...] = ()
+    running_name: VersionName | None = None
+    version_names: tuple[VersionName, ...] = ()
+    unused_names: tuple[VersionName, ...] = ()
+
+    def name_of(self, number: int) -> VersionName:
+        """Return the name of the newest version with a number."""
+        names = (name for name in reversed(self.version_names) if name.number == number)
+        return next(names, VersionName(number))
 
     @property
     def innermost(self) -> Reason:
