@@ -68,6 +68,11 @@ def show(options: Options, *, resolved: bool) -> None:
 @click.option(
     "--no-alias", is_flag=True, help="Write no `alias`, for stacks that you deploy with `render`."
 )
+@click.option(
+    "--no-services",
+    is_flag=True,
+    help="Write no `services`, so that the stack files alone decide who has a secret.",
+)
 @click.pass_obj
 def convert(
     options: Options,
@@ -79,6 +84,7 @@ def convert(
     field: str,
     more: tuple[str, ...] = (),
     no_alias: bool = False,
+    no_services: bool = False,
 ) -> None:
     """Write entries for the secrets of running services, or a stack.
 
@@ -94,6 +100,10 @@ def convert(
     Each entry gets an `alias`: the stack's name for the secret, without its version. A stack with
     fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
 
+    Each entry lists its `services`, and the bridge gives a listed service its file back after a
+    deploy without it. With --no-services it rotates the secret in whichever services have it, once
+    it is adopted. Their files keep their names, owners and modes.
+
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.
     """
@@ -106,7 +116,9 @@ def convert(
     )
     if not compose_stack.name or "$" in compose_stack.name:
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
-    result = from_compose.convert(compose_stack, mount, path, field, alias=not no_alias)
+    result = from_compose.convert(
+        compose_stack, mount, path, field, alias=not no_alias, services=not no_services
+    )
     _validate(result.secrets)
     for note in result.notes:
         say(str(note), err=True)
@@ -142,13 +154,20 @@ def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
             yield _declaration(key, stack.secrets[key].name or f"{stack.name}_{key}", stack)
     if not result.secrets:
         return
+    if any("services" in entry for entry in result.secrets.values()):
+        yield (
+            "A service listed in `services` gets its file back after a deploy that takes it away;"
+            " with --no-services the stack files decide."
+        )
     yield "Next: correct each `kv`, write the values in use to Vault, and include the entries."
     yield "Extend the policy, and run `vault-bridge adopt` before a running bridge reads them."
-    if stack.is_running:
-        yield "The steps: docs/how-to/from-hand-rotation.md"
-    elif result.edits:
-        yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file:"
+    if result.edits:
+        yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
+        yield "Keep the keys that it has, since a key is the file's default name in the container:"
         yield from (_declaration(key, alias, stack) for key, alias in result.edits.items())
+    if stack.is_running:
+        yield "A service without a stack file needs no edit."
+        yield "The steps: docs/how-to/from-hand-rotation.md"
 
 
 def _declaration(key: str, name: str, stack: Stack) -> str:

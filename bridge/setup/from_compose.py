@@ -49,13 +49,16 @@ class Converted:
         return _HEAD + dump({"secrets": self.secrets})
 
 
-def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = True) -> Converted:
+def convert(
+    stack: Stack, mount: str, path: str, field: str, *, alias: bool = True, services: bool = True
+) -> Converted:
     """Return one entry for each external Docker secret that a service uses.
 
     Args:
         path: Path in KV, with ``{stack}`` and ``{name}``.
         field: Field of the path; empty for all of them.
         alias: Whether the entries get an ``alias``.
+        services: Whether the entries list their ``services``.
 
     Raises:
         ConfigError: A secret is not declared, or its name cannot be determined.
@@ -80,7 +83,10 @@ def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = Tr
         _add_other_names(result.secrets, names[secret.name], stack, key, secret)
         if secret.template_driver:
             result.secrets[names[secret.name]]["template_driver"] = secret.template_driver
-    _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
+    if services:
+        _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
+    else:
+        _add_older_names(result.secrets, names, used.values())
     result.notes += _database_warnings(stack, used)
     result.notes += pair_warnings(stack, used)
     return result
@@ -178,6 +184,7 @@ def _add_alias(result: Converted, name: str, key: str, secret: StackSecret) -> N
     result.secrets[name]["alias"] = True if alias == name else alias
     if alias != secret.name:
         result.edits[key] = alias
+    result.edits |= {older: alias for older in secret.older if older != alias}
 
 
 def _add_other_names(
@@ -189,6 +196,17 @@ def _add_other_names(
         return  # `NAME_v${VERSION}`
     if not is_hand_made(name, secret.name):
         entries[name]["adopt_names"] = [resolved(secret.name, secret.locate)]
+
+
+def _add_older_names(
+    entries: Mapping[str, dict[str, Any]], names: Mapping[str, str], secrets: Iterable[StackSecret]
+) -> None:
+    """Let ``adopt`` find each version in use, or no rotation reaches its unlisted services."""
+    for secret in secrets:
+        name = names[secret.name]
+        for older in secret.older:
+            if not is_hand_made(name, older):
+                entries[name].setdefault("adopt_names", []).append(older)
 
 
 def _file_fields(reference: StackReference, notes: list[Problem]) -> dict[str, str]:

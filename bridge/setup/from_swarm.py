@@ -40,7 +40,9 @@ def running_stack(
     keys = _keys(_needing_entries(users, specs, exclusions, stack.notes), services)
 
     for key, versions in grouped((key, version) for version, key in keys.items()).items():
-        _add_secret(stack, specs[key], [service for v in versions for service in users[v]])
+        _add_secret(
+            stack, specs[key], [service for v in versions for service in users[v]], versions
+        )
         if len(versions) > 1:
             message = f"{' and '.join(sorted(versions))} are taken for versions of one secret"
             stack.notes.append(_at(key)(f"{message}; if they are not, give each its own entry"))
@@ -117,7 +119,7 @@ def _keys(names: Iterable[str], services: Sequence[Spec]) -> dict[str, str]:
     return keys
 
 
-def _add_secret(stack: Stack, secret: Spec, users: Iterable[Spec]) -> None:
+def _add_secret(stack: Stack, secret: Spec, users: Iterable[Spec], versions: Iterable[str]) -> None:
     name = secret["Name"]
     stacks = set(map(stack_of, users))
     stack.secrets[name] = StackSecret(
@@ -126,6 +128,7 @@ def _add_secret(stack: Stack, secret: Spec, users: Iterable[Spec]) -> None:
         locate=_at(name),
         stack=stacks.pop() if len(stacks) == 1 else None,
         template_driver=(secret.get("Templating") or {}).get("Name"),
+        older=tuple(sorted(set(versions) - {name})),
     )
     if warning := file_warning(DockerSecret("", name, 0.0, _labels(secret))):
         stack.notes.append(_at(name)(warning))

@@ -33,6 +33,7 @@ class StackSecret:
         name: The Docker secret; empty if the deploy creates it as ``STACK_KEY``. A variable without
             a value stays in it as ``${NAME}``.
         stack, template_driver: Known only for a secret of running services.
+        older: The names of its older versions that running services still have.
     """
 
     name: str
@@ -40,6 +41,7 @@ class StackSecret:
     locate: Locate
     stack: str | None = field(default=None, kw_only=True)
     template_driver: str | None = field(default=None, kw_only=True)
+    older: tuple[str, ...] = field(default=(), kw_only=True)
 
     def known_name(self) -> str:
         """Return the name, less a version that is an unset variable. Raises ``ConfigError``."""

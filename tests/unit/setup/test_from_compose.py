@@ -215,3 +215,15 @@ def test_the_advice_for_a_secret_from_a_file_converts_to_its_alias(convert):
     stack["secrets"] = yaml.safe_load(stderr.splitlines()[-1])
     entries, _ = convert(yaml.dump(stack))
     assert entries["shop_pw"]["alias"] is True
+
+
+def test_no_services_leaves_out_only_the_lists_and_the_line_about_them():
+    command = ["config", "convert", "-", "--stack", "shop"]
+    listed = CliRunner().invoke(cli, command, input=COMPOSE)
+    unlisted = CliRunner().invoke(cli, [*command, "--no-services"], input=COMPOSE)
+    entries = yaml.safe_load(listed.stdout)
+    for entry in entries["secrets"].values():
+        del entry["services"]
+    assert yaml.safe_load(unlisted.stdout) == entries
+    (line,) = set(listed.stderr.splitlines()) - set(unlisted.stderr.splitlines())
+    assert "--no-services" in line

@@ -83,3 +83,16 @@ def test_servers_pairs_and_a_stacks_file_are_warned_of():
     )
     assert {note.file for note in result.notes} == {"pg", "cache", "web", "pw"}
     assert result.secrets["pw"]["template_driver"] == "golang"
+
+
+def test_the_edits_keep_the_key_of_each_version_in_use():
+    result = converted(service("a", "pw"), service("b", "pw_v2"), service("c", "pw_v3"))
+    assert result.edits == {"pw_v2": "pw", "pw_v3": "pw"}
+
+
+def test_without_lists_adopt_finds_the_older_version_of_a_shortened_name():
+    names = [f"{'x' * 55}_v{number}" for number in (3, 2)]
+    services = [service("a", names[0]), service("b", names[1])]
+    stack = running_stack(services, [{"Name": name} for name in names], desired_of(), None)
+    (entry,) = convert(stack, "kv", "{name}", "password", services=False).secrets.values()
+    assert entry["adopt_names"] == names
