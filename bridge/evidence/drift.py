@@ -256,9 +256,10 @@ def _describe(move: _Move, view: SwarmView, *, away: bool) -> str:
     elif to is None:
         message = f"{name} does not have the secret any more"
     elif left is None:
-        message = f"{name} came with version {to.identity.version}"
+        message = f"{name} came with {to.name.spelled()}"
     else:
-        message = f"{name} went from version {left.identity.version} to {to.identity.version}"
+        word = "version" if left.name.docker_name else ""
+        message = f"{name} went from {left.name.spelled()} to {to.name.spelled(word)}"
     if exists and left and move.service.update in ROLLED_BACK:
         by_hand = move.service.previous is not None
         message += ": `docker service rollback`" if by_hand else ": Swarm rolled it back"

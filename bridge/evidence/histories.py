@@ -17,6 +17,8 @@ from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import known_moment
 from bridge.model.versions.overlap import Window
+from bridge.model.versions.source import BY_HAND
+from bridge.model.versions.version_name import VersionName, name_version
 
 _SETBACKS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
@@ -47,6 +49,7 @@ class Rotation:
         first: Whether the records show no version that it replaces, so that it is no rotation.
         issued: Whether the bridge had Vault issue it.
         unrevoked: The credentials that it replaces whose revocation failed or is not confirmed.
+        docker_name: The name of its first Docker secret; None if no record shows it.
     """
 
     name: str
@@ -70,6 +73,21 @@ class Rotation:
     first: bool = False
     issued: bool = False
     unrevoked: list[Validity] = field(default_factory=list)
+    docker_name: str | None = None
+
+    @property
+    def version_name(self) -> VersionName:
+        """The name of its version for people."""
+        if self.docker_name is None:
+            return VersionName(self.version)
+        # Records do not say whether a secret has several files, but such a one is never adopted.
+        return name_version(
+            self.secret,
+            self.version,
+            self.docker_name,
+            has_files=not self.adopted,
+            is_generation=self.issued,
+        )
 
     def take(self, record: Record, at: float) -> None:
         """Add a record that belongs to this rotation."""
@@ -94,6 +112,9 @@ class Rotation:
         act, done = record.get("act"), record.get("outcome") == "done"
         if self.created is None:
             self.created = known_moment(str(record.get("created", "")))
+        # The record of a rollback names the Docker secret that the service returns to.
+        if self.docker_name is None and done and act != Event.ROLLING_BACK:
+            self.docker_name = str(record.get("docker_secret", "")) or None
         self.issued = self.issued or act == Event.MINTED
         if act == Event.MINTED and done:
             self.created = at
@@ -231,6 +252,16 @@ class History:
             used.append(self._last_rotation(version, len(self.rotations)) or unrecorded)
         # An unknown age may be any, so it comes first.
         return min(used, key=lambda rotation: rotation.ages_from or 0.0)
+
+    def names_of(self, version: int, before: int) -> list[VersionName]:
+        """Return the names that a number may stand for, among the rotations before an index."""
+        if version == BY_HAND and version in self._positions:
+            # Records count tasks by number, which all hand-made values share.
+            return [self.rotations[position].version_name for position in self._positions[version]]
+        rotation = self._last_rotation(version, before) or self._last_rotation(
+            version, len(self.rotations)
+        )
+        return [rotation.version_name if rotation else VersionName(version)]
 
     def _last_rotation(self, version: int, before: int) -> Rotation | None:
         """Return a version's last rotation before an index; a recreated path repeats numbers."""

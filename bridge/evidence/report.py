@@ -14,6 +14,7 @@ from bridge.evidence.validity import Validity
 from bridge.model.text.times import duration_text, known_moment, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Window
+from bridge.model.versions.version_name import VersionName
 from bridge.report.terminal.rows import few
 
 COLUMNS = (
@@ -299,11 +300,12 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     yield f"{policy} {_totals(counted)}.{_final_age(history, limit, report.end)}"
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
+        version = _spelled([rotation.version_name], "Version")
         if rotation.start is None:
             origin = "was adopted" if rotation.adopted else "is older than these records"
-            yield from ("", f"Version {rotation.version} {origin}, and is not counted.")
+            yield from ("", f"{version} {origin}, and is not counted.")
         elif rotation.first:
-            yield from ("", f"Version {rotation.version} is the first one, and is not counted.")
+            yield from ("", f"{version} is the first one, and is not counted.")
     if len(rows) > count:
         yield from ("", f"The table also has {len(rows) - count} that began before the period.")
     if rows:
@@ -315,7 +317,7 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
         yield "| --- | --- | --- | --- | --- | --- | --- |"
     for number, rotation in rows:
         cells = (
-            markdown_code(rotation.name),
+            _rotation_cell(rotation),
             who(rotation.asked_by, markdown, markdown_code) or "-",
             _time(rotation.created),
             _time(rotation.good),
@@ -328,6 +330,16 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     yield from _listed("Changes without the bridge:", _moves(history, report.wanted.since))
     failures = (*_failures(history, shown), *_failed_revocations(history, report.wanted.since))
     yield from _listed("Failures, and how they ended:", sorted(failures, key=_leading_time))
+
+
+def _spelled(names: Iterable[VersionName], word: str) -> str:
+    return markdown(" or ".join(name.spelled(word) for name in names))
+
+
+def _rotation_cell(rotation: Rotation) -> str:
+    docker_name = rotation.version_name.docker_name
+    text = markdown_code(rotation.name)
+    return f"{text} as {markdown(docker_name)}" if docker_name else text
 
 
 def _leading_time(line: str) -> str:
@@ -351,7 +363,8 @@ def _final_age(history: History, limit: float | None, end: float) -> str:
         return f" Forgotten since {_time(history.forgotten)}: the bridge keeps no version of it."
     oldest = history.oldest
     which = "oldest version in use" if history.in_use else "newest version"
-    text = f" At {_time(end)} the {which} is {oldest.version}"
+    names = history.names_of(oldest.version, len(history.rotations))
+    text = f" At {_time(end)} the {which} is {_spelled(names, '')}"
     if oldest.ages_from is None:
         return f"{text}; the records do not show when Vault created it."
     age = _age(max(0.0, end - oldest.ages_from), limit)
@@ -416,7 +429,11 @@ def _resolution(history: History, number: int, service: str, at: float) -> str:
     If the version had been good before, the failure was resolved once the service recovered.
     """
     good, recovery = history.rotations[number].good, history.back_on(service, at)
-    on_version = f"on version {recovery[1]} since {_time(recovery[0])}" if recovery else ""
+    on_version = ""
+    if recovery:
+        since, version = recovery
+        names = history.names_of(version, number + 1)
+        on_version = f"on {_spelled(names, 'version')} since {_time(since)}"
     if on_version and good is not None and good < at:
         return f"well {on_version}"
     next_good = history.ended_by(number, at)
