@@ -16,6 +16,7 @@ from bridge.apply.earlier import ReadVersion, version_reader
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.new_flaws import new_flaws
 from bridge.apply.removal import Remover
+from bridge.apply.replaced import replaced_by
 from bridge.apply.since import since_of
 from bridge.errors import (
     AnswerLost,
@@ -55,6 +56,7 @@ from bridge.model.cycle.plan import Plan, renews
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_parts
 from bridge.model.stored.leased import held_by
+from bridge.model.stored.replaced import write_replaced
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import scaled_to_zero, swapped
@@ -65,6 +67,7 @@ from bridge.model.versions.labels import (
     FILE,
     FLAWS,
     REMADE,
+    REPLACES,
     SAME,
     SHAPE,
     SINCE,
@@ -331,6 +334,8 @@ class Applier:
             since = replace(since, rotated=False)  # only a trailing newline is new
         if since:
             labels[SINCE] = since.write()
+        if replaced := replaced_by(action, since, data, comparer):
+            labels[REPLACES] = write_replaced(replaced)
         return replace(self._store(action, data, labels), content_dates=dates)
 
     def _store(self, action: CreateSecret, data: Data, labels: dict[str, str]) -> Outcome:

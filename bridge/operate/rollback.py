@@ -74,15 +74,14 @@ def refusal_to_guess(
     cause: str,
 ) -> WishRefused:
     """Return the refusal of a default target that may be revoked, while Vault may be ahead."""
-    number = target.identity.version
     message = (
-        f"{cause}, and version {number} was declared unused, so its value may be revoked."
+        f"{cause}, and {target.name.spelled()} was declared unused, so its value may be revoked."
         " Nothing was requested"
     )
     hint = f"if that value is still valid, {_command(target, versions)} returns to it"
     current = former_of(versions, pending, vault_is_ahead=True)
     if current and current != target:
-        stay = f"{_command(current, versions)} stays on version {current.identity.version}"
+        stay = f"{_command(current, versions)} stays on {current.name.spelled()}"
         hint = f"{stay}, and keeps a recent write out; or, {hint}"
     return WishRefused(message, hint=hint)
 
@@ -97,7 +96,7 @@ def _available_target(
     to = request.to
     copies = [version for version in versions if version.identity.version == to]
     if not copies:
-        available = ", ".join(f"v{version.identity.version}" for version in versions) or "none"
+        available = ", ".join(str(version.name) for version in versions) or "none"
         raise WishRefused(f"version {to} of {name} is not mirrored; there are: {available}")
     if any(copy.leased and copy.leased.over for copy in copies):
         raise WishRefused(
@@ -145,7 +144,7 @@ def _rollback_target(
 def _deletion_message(version: SecretVersion) -> str:
     if version.deletion == Deletion.DESTROYED:
         return destroyed_message(version)
-    return f"version {version.identity.version} is deleted in Vault, and no earlier one is usable"
+    return f"{version.name.spelled()} is deleted in Vault, and no earlier one is usable"
 
 
 def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersion]) -> str:
@@ -157,6 +156,6 @@ def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersio
         return destroyed_hint(deleted)
     number = earlier[0].identity.version
     return (
-        f"version {number} was declared unused; if its value has not been revoked since,"
-        f" `vault-bridge rollback {deleted.secret} --to {number}` returns to it"
+        f"{earlier[0].name.spelled()} was declared unused; if its value has not been revoked"
+        f" since, `vault-bridge rollback {deleted.secret} --to {number}` returns to it"
     )

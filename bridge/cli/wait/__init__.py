@@ -86,8 +86,8 @@ def wait(
     It reads what bridges with `vault.status` write. Address and token are found as the `vault`
     command finds them. For a database credential, name the path of its `lease.rotate_on`.
 
-    With `--until unused` it names the former version, whose value may be revoked. Before you revoke
-    it, pass the number that your write has printed as `--version`.
+    With `--until unused` it names each former version whose value may be revoked. Before you revoke
+    one, pass the number that your write has printed as `--version`.
 
     Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
     time, or nothing mirrors the path. 4: Vault or a bridge is unavailable, or the status cannot be
@@ -98,6 +98,7 @@ def wait(
         conclusion,
         exit_code,
         follow,
+        freed_json,
         freed_values,
         old_write_warning,
     )
@@ -128,7 +129,7 @@ def wait(
         request = {"path": path, "version": goal.wanted.version, "until": until}
         written = {"written": goal.wanted.created or None, "recent": goal.is_recent}
         outcome = {"exit_code": code, "may_revoke": freed_values(verdicts), "results": results}
-        print_json(request | written | outcome)
+        print_json(request | written | outcome | {"freed": freed_json(verdicts)})
         sys.exit(code)
     for line in conclusion(goal, verdicts, boot_clock() - started):
         say(line)

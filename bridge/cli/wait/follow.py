@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import asdict
 from math import inf
 
 from bridge import encode
@@ -148,6 +149,8 @@ def _success_line(subject: str, goal: Goal, verdicts: Verdicts, waited: float) -
     if goal.current and not goal.is_request:
         subject += f", written {_when_written(goal, waited)},"
     note = f" {_revocation_note(goal, verdicts)}" if goal.until_unused else ""
+    if docker_names := sorted({v.docker_name for v in verdicts.values() if v.docker_name}):
+        note = f" They have it as {_listed(docker_names)}.{note}"
     return f"{subject} has reached all tasks.{note}"
 
 
@@ -170,10 +173,36 @@ def old_write_warning(goal: Goal, waited: float = 0.0) -> str:
 
 
 def freed_values(verdicts: Verdicts) -> list[str]:
-    """Return the words for the values that may be revoked; none unless all secrets are done."""
+    """Return each secret's last former value by Vault's number; none unless all are done."""
     if exit_code(verdicts) != Exit.DONE:
         return []
     return sorted({verdict.frees for verdict in verdicts.values() if verdict.frees})
+
+
+def freed_json(verdicts: Verdicts) -> list[dict[str, object]]:
+    """Return every value that may be revoked, for ``--json``; none unless all secrets are done."""
+    if exit_code(verdicts) != Exit.DONE:
+        return []
+    return [
+        {"instance": instance, "secret": secret, **asdict(value)}
+        for (instance, secret), verdict in verdicts.items()
+        for value in verdict.freed
+    ]
+
+
+def _freed_names(verdicts: Verdicts) -> list[str]:
+    names: list[str] = []
+    for verdict in verdicts.values():
+        if verdict.freed:
+            names += [value.name for value in verdict.freed]
+        elif verdict.frees:
+            names.append(verdict.frees)  # an older bridge gives only a number
+    return list(dict.fromkeys(names))
+
+
+def _listed(names: Sequence[str]) -> str:
+    *others, last = map(encode.line, names)
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def _when_written(goal: Goal, waited: float) -> str:
@@ -184,15 +213,17 @@ def _when_written(goal: Goal, waited: float) -> str:
 
 
 def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:
-    values = " and ".join(freed_values(verdicts))
-    if not values:
+    names = _freed_names(verdicts)
+    if not names:
         return (
             "It replaced no version that the bridge manages, so nothing may be revoked."
             " If tasks had a hand-made secret before, that may have had the same value."
         )
+    values = _listed(names)
     if goal.is_request or goal.current is None:
         return f"The former credential, {values}, is no longer needed."
-    note = f"The former value is no longer needed: {values} may be revoked."
+    subject = "values are" if names[1:] else "value is"
+    note = f"The former {subject} no longer needed: {values} may be revoked."
     done = [verdict for verdict in verdicts.values() if verdict.result == Result.DONE]
     # A version that is named for one field may still have the present value of another.
     if len({verdict.frees for verdict in done}) > 1:

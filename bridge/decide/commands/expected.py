@@ -58,8 +58,9 @@ class Expected:
         sentences = []
         for service in condition.services:
             if service.version != self.version:
-                present = "no version" if service.version is None else f"v{service.version}"
+                present = "no version" if service.version is None else service.shown_version
                 sentences.append(
-                    f"{service.name} has {present} of {self.secret}, not v{self.version}."
+                    f"{service.name} has {present} of {self.secret}, not"
+                    f" {condition.name_of(self.version)}."
                 )
         return sentences

@@ -396,7 +396,10 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         return
     message = f"{newest.docker_name} is set aside: {mark.why}"
     if mark.by == By.OPERATOR:
-        _report_operators_rollback(rollout, binding, message, steps_after_adoption(target, mark))
+        adoption_steps = steps_after_adoption(target, mark)
+        if adoption_steps:
+            message = mark.why  # nothing is wrong with the newest version
+        _report_operators_rollback(rollout, binding, message, adoption_steps)
         return
     if mark.by in FAILURES:
         message = _failure_message(rollout, binding, newest, mark.why)
@@ -463,16 +466,16 @@ def _failure_message(
     service, current = rollout.service, binding.current
     # A mark for all services does not say which one failed.
     place = f" on {service.name}" if service.id in failed.asides else ""
-    text = f"v{failed.identity.version} failed{place}: {cause_of_failure(why)}"
+    text = f"{failed.name} failed{place}: {cause_of_failure(why)}"
     if not text.endswith("."):
         text += "."
     if current == failed:
         return f"{text} A rollback is due."
     if current is None:
         return text
-    former = f"v{current.identity.version}"
-    if not 0 < current.identity.version < failed.identity.version:
-        former = current.docker_name  # it was adopted, or the path has counted from 1 again
+    former = str(current.name)
+    if current.identity.version >= failed.identity.version:
+        former = current.docker_name  # the path has counted from 1 again
     if _has_task_on(rollout, failed):
         return f"{text} It is not yet back on {former}."
     if not place:

@@ -190,7 +190,7 @@ def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
 def outlook(rollout: ServiceRollout, binding: Binding) -> str:
     """Say that a version has no verdict, and when it is tried again."""
     name = rollout.service.name
-    number = binding.wanted.identity.version if binding.wanted else None
+    wanted = binding.wanted.name if binding.wanted else "the version"
     at = _next_try_at(rollout, binding)
     when = f"once all tasks have stayed up for {rollout.history.steady_after:g} s"
     if binding.ends_outage and at:
@@ -201,7 +201,7 @@ def outlook(rollout: ServiceRollout, binding: Binding) -> str:
         when = f"at {timestamp(at)}"
     elif rollout.status.lacks_tasks:
         when += ", so it needs `retry` if the former value is revoked"
-    return f"v{number} may be innocent, and is tried again {when}"
+    return f"{wanted} may be innocent, and is tried again {when}"
 
 
 def swarm_undid_rollback(binding: Binding) -> bool:

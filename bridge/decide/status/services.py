@@ -16,6 +16,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import in_plain_words
+from bridge.model.versions.version_name import VersionName
 
 
 def service_condition(
@@ -50,7 +51,17 @@ def service_condition(
         steps=shown.steps,
         outranked=tuple(map(with_plain_message, outranked(user.findings, shown))),
         hidden_failure=_hidden_failure(user, shown, status),
+        version_name=_version_name(user, service, versions) if service else None,
     )
+
+
+def _version_name(
+    user: User, service: Service, versions: Sequence[SecretVersion]
+) -> VersionName | None:
+    for version in versions:
+        if version.identity.version == user.version and version.id in service.secret_ids:
+            return version.name
+    return None
 
 
 def _hidden_failure(

@@ -23,6 +23,7 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.history import is_from_adoption
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.view import SwarmView
@@ -233,7 +234,7 @@ def _quarantine_marks(
 def steps_after_adoption(target: Target, mark: Quarantine) -> Steps:
     """Return the steps for a mark on the newest version; none unless an adoption wrote it."""
     newest = target.mirrors[0]
-    if newest.withdrawn or all(v.adopted != mark.at for v in target.mirrors):
+    if newest.withdrawn or not is_from_adoption(mark, target.mirrors):
         return ()
     return (
         Step(

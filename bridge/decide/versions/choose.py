@@ -144,8 +144,26 @@ def _with_preceding(target: Target, context: Context) -> Target:
         preceding=preceding,
         unmirrored=tuple(unmirrored),
         is_rotation_open=_is_rotation_open(target, context),
+        outgoing=_outgoing(target, context.swarm),
     )
     return replace(target, create=create)
+
+
+def _outgoing(target: Target, swarm: SwarmView) -> tuple[SecretVersion, ...]:
+    """Return the versions that are in use, and those left in a rotation that never finished."""
+    left_ids = {entry.id for version in target.own for entry in version.replaces}
+    last_good = next((version for version in target.own if version.good), None)
+    outgoing = []
+    for version in target.own:
+        if version.has_failed and not (version.good or version.baked_anywhere):
+            continue  # it may be the new credential with a typing error beside it
+        was_used = version.id in left_ids or version is last_good
+        is_retired = version.leased.over if version.leased else version.unused
+        # A version of a former path, or one that a restore has lost, is never marked as unused.
+        awaits_mark = not is_retired and version in target.mirrors
+        if version.id in swarm.used_ids or (was_used and awaits_mark):
+            outgoing.append(version)
+    return tuple(outgoing)
 
 
 def _is_rotation_open(target: Target, context: Context) -> bool:

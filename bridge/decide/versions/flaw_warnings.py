@@ -20,7 +20,7 @@ def flaw_warnings(targets: Iterable[Target]) -> Iterator[Hold]:
             continue
         if version.since and version.since.rotated:
             continue  # it was approved, or the writer has left that field as it was
-        message = f"version {version.identity.version}: {version.flaws}"
+        message = f"{version.name.spelled()}: {version.flaws}"
         yield Hold(
             secret=version.secret, reason=Reason.CONTENT_DAMAGED, message=message, steps=_STEPS
         )

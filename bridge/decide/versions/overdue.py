@@ -63,7 +63,7 @@ def age_of(target: Target, world: World, now: float) -> Age | None:
 
 
 def _subject(version: SecretVersion, content: ContentDates) -> str:
-    name = f"v{version.identity.version}"
+    name = str(version.name)
     if not content.is_older_than(version.identity.created):
         return name
     if content.oldest:
@@ -86,7 +86,8 @@ def _steps(
     is_current = current.identity.version == target.vault_version
     no_help = is_current and repeated and moment(content.created) <= too_old
     if newer and not no_help:
-        return (Step(f"wait until every task has v{target.vault_version}", Wait()),)
+        awaited = current.name if is_current else f"v{target.vault_version}"
+        return (Step(f"wait until every task has {awaited}", Wait()),)
     steps = USUAL_STEPS[Reason.OVERDUE]
     if repeated and content.oldest and not target.secret.leased:
         when = "nobody rotates it"

@@ -71,6 +71,7 @@ class CreateSecret:
         unmirrored: The Vault versions between ``preceding`` and this one, newest first.
         predecessors: The version is refused if it has a flaw that none of these has.
         is_rotation_open: Whether ``wait --until unused`` cannot have confirmed ``preceding`` yet.
+        outgoing: The versions that services leave in this rotation, newest first.
     """
 
     secret: str
@@ -90,6 +91,7 @@ class CreateSecret:
     unmirrored: tuple[Identity, ...] = ()
     predecessors: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
     is_rotation_open: bool = field(default=False, repr=False, compare=False)
+    outgoing: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
 
     @property
     def summary(self) -> str:

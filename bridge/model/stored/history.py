@@ -5,10 +5,10 @@ A service's current state is its ``RolloutStatus``.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 
-from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.marks import FAILURES, By, Quarantine
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import known_moment, moment
 
@@ -19,6 +19,24 @@ _QUARANTINE_TEXTS = {
     By.OPERATOR: "set aside by an operator",
     By.RESTORE: "set aside: Vault was restored from a snapshot of before it",
 }
+
+
+def is_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> bool:
+    """Return whether a service's quarantine only keeps it on the version that it was adopted on."""
+    return mark.by == By.OPERATOR and any(v.adopted == mark.at for v in versions if v.adopted)
+
+
+def without_adoption_marks(versions: Sequence[SecretVersion]) -> list[SecretVersion]:
+    """Return a secret's versions for a report: an adoption's marks say nothing against them."""
+    shown = []
+    for version in versions:
+        marks = {
+            service_id: mark
+            for service_id, mark in version.asides.items()
+            if not (service_id and is_from_adoption(mark, versions))
+        }
+        shown.append(version if marks == version.asides else replace(version, asides=marks))
+    return shown
 
 
 @dataclass(frozen=True, slots=True)

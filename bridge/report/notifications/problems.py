@@ -235,5 +235,5 @@ def _happening(outcome: Outcome, world: World, instance: str) -> Happening | Non
         return None  # the first version replaces nothing
     if new.content_dates.unchanged or new.identity == previous.identity:
         return None  # neither a repeated value nor `resync` is a rotation
-    description = f"v{previous.identity.version} was replaced by v{new.identity.version}"
+    description = f"{previous.name} was replaced by {new.name}"
     return Happening(Topic.ROTATED, action.secret, Reason.CONVERGED, description)

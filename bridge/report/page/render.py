@@ -15,6 +15,7 @@ from markupsafe import Markup, escape
 
 from bridge.model.text.engine_phrases import in_plain_words
 from bridge.model.text.times import timestamp
+from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import Answer, Known
 from bridge.report.page import page_of, read_query
 from bridge.report.page.times import ago, exact, short, span, until
@@ -99,6 +100,7 @@ def _template() -> Template:
         "plain": in_plain_words,
         "service_look": service_look,
         "short": short,
+        "short_name": short_name,
         "span": span,
         "thousands": "{:,}".format,
         "until": until,

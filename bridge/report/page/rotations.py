@@ -9,13 +9,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf, log1p
 
-from bridge.model.stored.history import Span, VersionHistory
+from bridge.model.stored.history import Span, VersionHistory, without_adoption_marks
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import known_moment, moment
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.overlap import Step, windows
 from bridge.model.versions.source import Identity, Source
+from bridge.model.versions.version_name import short_name
 from bridge.report.page.times import ago, span
 from bridge.report.page.view import Band, Lane, Rotation, Segment, Tick, Timeline
 
@@ -33,6 +34,7 @@ def rotations_of(
         paths: Vault's document for each path that was read.
         in_use: Ids of the Docker secrets that tasks have.
     """
+    versions = without_adoption_marks(versions)
     steps = _steps(versions[: MOST + 1][::-1], in_use)
     overlap = {window.rotation: Span(window.begin, window.end) for window in windows(steps)}
     return tuple(
@@ -76,6 +78,8 @@ def _rotation(version: SecretVersion, overlap: Span | None, writer: str) -> Rota
         aside=version.quarantined,
         unchanged=version.content_dates.unchanged,
         oldest_file=version.content_dates.oldest or None,
+        name=version.name,
+        adopted=bool(version.adopted),
     )
 
 
@@ -99,6 +103,10 @@ _BAR = 10.0
 _MIN_STEP = 1.2
 """Smallest distance between two events, in units of the logarithm."""
 
+_LETTER = 7.5
+_LONGEST_LABEL = 22
+"""Width of a letter in a lane's label, and the most letters. The table has the whole name."""
+
 _TICK_WIDTH = 74.0
 """Width of a tick's label."""
 
@@ -116,7 +124,8 @@ def timeline_of(rotations: Sequence[Rotation], now: float) -> Timeline | None:
     times = sorted(
         {time for rotation in rotations for time in _times(rotation) if time < now} | {now}
     )
-    axis = _axis(times)
+    longest = max(len(_label(rotation)) for rotation in rotations)
+    axis = _axis(times, left=max(_LEFT, _LETTER * (longest + 1)))
     lanes = tuple(_lane(rotation, index, axis, now) for index, rotation in enumerate(rotations))
     bands = tuple(
         _band(rotation.both, index, axis, now)
@@ -141,15 +150,21 @@ def _times(rotation: Rotation) -> list[float]:
     return [time for time in (*milestones, *bounds) if time]
 
 
-def _axis(times: Sequence[float]) -> Axis:
+def _label(rotation: Rotation) -> str:
+    name = short_name(rotation.name, rotation.version)
+    # The names of a secret's versions differ at the end.
+    return name if len(name) <= _LONGEST_LABEL else f"…{name[1 - _LONGEST_LABEL :]}"
+
+
+def _axis(times: Sequence[float], left: float) -> Axis:
     """Return a function that maps a time to its x coordinate."""
     steps = [max(_MIN_STEP, log1p(later - sooner)) for sooner, later in pairwise(times)]
     total = sum(steps)
-    positions = {times[0]: _LEFT if steps else _RIGHT}
+    positions = {times[0]: left if steps else _RIGHT}
     passed = 0.0
     for time, step in zip(times[1:], steps, strict=True):
         passed += step
-        positions[time] = _LEFT + (_RIGHT - _LEFT) * passed / total
+        positions[time] = left + (_RIGHT - left) * passed / total
     return lambda time: positions.get(time, _RIGHT)
 
 
@@ -165,7 +180,7 @@ def _lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Lane:
         if axis(until) > axis(since)
     )
     y = _TOP + _LANE * index + (_LANE - _BAR) / 2
-    return Lane(rotation.version, y, segments, rotation.aside)
+    return Lane(rotation.version, y, segments, rotation.aside, _label(rotation))
 
 
 def _band(overlap: Span, index: int, axis: Axis, now: float) -> Band:

@@ -12,12 +12,13 @@ from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCond
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NOBODY_AWAITED, NOT_CONFIGURED, VAULT_AWAY, State
 from bridge.model.reporting.vitals import words_of_vault
-from bridge.model.stored.history import VersionHistory
+from bridge.model.stored.history import VersionHistory, without_adoption_marks
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.version_name import VersionName
 from bridge.report.http.answers import Known
 from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
@@ -103,20 +104,29 @@ def row_of(condition: Condition, scene: Scene) -> Row:
         moved=_rollout_progress(condition, scene) if condition.state == State.ROLLING else None,
         services=_worst_first(condition.services),
         setback=_setback(condition, scene),
+        running_name=condition.running_name,
+        vault_name=_vault_name(condition),
     )
+
+
+def _vault_name(condition: Condition) -> VersionName | None:
+    newest = condition.version_names[-1:]
+    return next((name for name in newest if name.number == condition.vault_version), None)
 
 
 def _setback(condition: Condition, scene: Scene) -> str:
     """Describe a quarantined newest version. It counts as rolled back only once no task has it."""
-    newest = next(iter(scene.mirrors_of(condition.name)), None)
-    if newest is None or not newest.quarantined or condition.state == State.SYNCED:
+    if condition.state == State.SYNCED:
+        return ""
+    newest = next(iter(without_adoption_marks(scene.mirrors_of(condition.name))), None)
+    if newest is None or not newest.quarantined:
         return ""
     number = newest.identity.version
     if condition.vault_version not in (None, number):
         return ""
     history = VersionHistory(newest)
     failed = any(attempt.failed for attempt in history.attempts.values())
-    text = f"v{number} {'failed' if failed else 'set aside'}"
+    text = f"{newest.name.short} {'failed' if failed else 'set aside'}"
     if newest.id in scene.world.swarm.live_ids:
         return f"{text}, still in use"
     return f"{text}, rolled back" if history.reached_a_service else text
@@ -216,15 +226,18 @@ def _service_details(
 
 def _task_counts(name: str, service: Service, scene: Scene) -> tuple[TaskCount, ...]:
     """Return the live tasks of a service by their version, newest first."""
-    numbers = {version.id: version.identity.version for version in scene.mirrors_of(name)}
-    running: Counter[int | None] = Counter()
-    others: Counter[int | None] = Counter()
+    names = {version.id: version.name for version in scene.mirrors_of(name)}
+    running: Counter[VersionName | None] = Counter()
+    others: Counter[VersionName | None] = Counter()
     for task in scene.world.swarm.tasks_by_service.get(service.id, ()):
         if task.live and not task.ghost:
-            task_versions = (numbers[id_] for id_ in task.secret_ids if id_ in numbers)
+            task_versions = (names[id_] for id_ in task.secret_ids if id_ in names)
             (running if task.running else others)[next(task_versions, None)] += 1
-    versions = sorted(running.keys() | others.keys(), key=lambda number: -(number or 0))
-    return tuple(TaskCount(number, running[number], others[number]) for number in versions)
+    return tuple(
+        TaskCount(version.number if version else None, running[version], others[version], version)
+        for version in dict.fromkeys((*names.values(), None))
+        if running[version] or others[version]
+    )
 
 
 def _rollout_progress(condition: Condition, scene: Scene) -> tuple[int, int] | None:

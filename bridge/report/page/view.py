@@ -12,6 +12,7 @@ from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import Span
+from bridge.model.versions.version_name import VersionName
 from bridge.report.status.aliases import AliasLine
 from bridge.report.status.marks import Mark
 
@@ -94,6 +95,7 @@ class TaskCount:
     version: int | None
     running: int
     others: int
+    name: VersionName | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -145,6 +147,8 @@ class Rotation:
     aside: bool
     unchanged: bool = False
     oldest_file: str | None = None
+    name: VersionName | None = None
+    adopted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,6 +168,7 @@ class Lane:
     y: float
     segments: tuple[Segment, ...]
     aside: bool
+    label: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -236,6 +241,7 @@ class Row:
         services: The worst first.
         details: None if the page does not contain them.
         setback: A note that the newest version failed or was rolled back; otherwise empty.
+        vault_name: None unless Vault's current version is the newest mirrored one.
     """
 
     name: str
@@ -254,6 +260,8 @@ class Row:
     services: tuple[ServiceCondition, ...]
     details: Details | None = None
     setback: str = ""
+    running_name: VersionName | None = None
+    vault_name: VersionName | None = None
 
     @property
     def look(self) -> Look:

@@ -7,6 +7,7 @@ from typing import Any
 
 from bridge.decide.versions.aliases import restarted_by_deploy
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.version_name import VersionName
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -25,11 +26,17 @@ class AliasLine:
     version: int | None
     services: tuple[str, ...]
     restarts: tuple[str, ...] = ()
+    version_name: VersionName | None = None
 
     @property
     def holds(self) -> str:
         """The version that the alias holds, as text."""
-        return "no known version" if self.version is None else f"v{self.version}"
+        if self.version is None:
+            return "no known version"
+        name = self.version_name or VersionName(self.version)
+        if name.docker_name == self.name:  # an adopted alias is its own version
+            return name.note or "a hand-made value"
+        return str(name)
 
     def __str__(self) -> str:
         users = f", in the spec of {', '.join(self.services)}" if self.services else ""
@@ -52,6 +59,7 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
             name=alias.name,
             file=alias.file or None,
             version=version.identity.version if version else None,
+            version_name=version.name if version else None,
             services=tuple(sorted(service.name for service in services)),
             restarts=tuple(service.name for service in restarted_by_deploy(alias, swarm)),
         )

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from bridge.model.stored.history import VersionHistory
+from bridge.model.stored.history import VersionHistory, without_adoption_marks
 from bridge.model.stored.requests import Do, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -76,8 +76,8 @@ def _operator_name(name: str) -> str:
 
 
 def _version_marks(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[Mark]:
-    for version in versions:
-        label = f"v{version.identity.version}"
+    for version in without_adoption_marks(tuple(versions)):
+        label = str(version.name)
         if (request := version.asked) and not version.withdrawn:
             text = f"{_operator_name(request.by)}: `{request.do}` chose {label} for the services"
             if request.do in (Do.ROTATE, Do.RESYNC):

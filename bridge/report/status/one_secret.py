@@ -12,7 +12,7 @@ from rich.text import Text
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.history import Attempt, VersionHistory
+from bridge.model.stored.history import Attempt, VersionHistory, without_adoption_marks
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.text.times import largest_unit, moment
@@ -145,11 +145,13 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
     table = _empty_table(
         "VERSION", "DOCKER SECRET", "MADE IN VAULT", "MIRRORED", "STANDING", "USED BY"
     )
-    for version in versions:
+    for version in without_adoption_marks(versions):
+        identity = version.identity
+        removed = " ".join(filter(None, (version.name.docker_name, "(removed)")))
         table.add_row(
-            f"v{version.identity.version}",
-            ", ".join(file.name for file in version.available.values()) or "(removed)",
-            version.identity.created.partition(".")[0].removesuffix("Z") + "Z",
+            "-" if identity.by_hand else f"v{identity.version}",
+            ", ".join(file.name for file in version.available.values()) or removed,
+            "-" if identity.by_hand else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age(version.created, now)} ago",
             _standing_in_words(version) + _unchanged_note(version),
             ", ".join(_users(version, swarm)) or "-",
@@ -193,11 +195,10 @@ def standing(version: SecretVersion) -> str:
 def _service_table(condition: Condition, now: float) -> Table:
     table = _empty_table("SERVICE", "VERSION", "TASKS", "CHANGED", "STATE", "REASON", "NAMED IN")
     for service in condition.services:
-        version = "-" if service.version is None else f"v{service.version}"
         changed = f"{age(service.changed, now)} ago" if service.changed is not None else "-"
         table.add_row(
             service.name,
-            version,
+            service.shown_version,
             tasks_of(service),
             changed,
             state_of(service),
@@ -212,7 +213,7 @@ def _roll_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str
     rolls = (
         (
             attempt.failed or attempt.started,
-            f"v{m.identity.version} on {service.name}: {_attempt_result(attempt)}",
+            f"{m.name.short} on {service.name}: {_attempt_result(attempt)}",
         )
         for m in versions
         for service_id, attempt in VersionHistory(m).attempts.items()

@@ -15,6 +15,7 @@ from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.versions.source import Ending
+from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
     next_step,
     step_for_unchecked,
@@ -38,6 +39,8 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "message": condition.message,
                 "versions": list(condition.versions),
                 "unused": list(condition.unused),
+                "running_name": _docker_name(condition.running_name),
+                "unused_names": [name.short for name in condition.unused_names],
                 "created": _time(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.innermost,
@@ -51,6 +54,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                     {
                         "name": service.name,
                         "version": service.version,
+                        "version_name": _docker_name(service.version_name),
                         "state": service.state,
                         "reason": service.reason,
                         "message": service.message,
@@ -67,6 +71,10 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
             for condition in conditions
         ]
     }
+
+
+def _docker_name(name: VersionName | None) -> str | None:
+    return name.docker_name if name else None
 
 
 def _to_do(condition: Condition) -> str:
@@ -157,10 +165,19 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
-    unused = [" ".join((c.name, *map(_version, c.unused))) for c in conditions if c.unused]
+    unused = [_unused_text(c) for c in conditions if c.unused or c.unused_names]
     if unused:
         names = few(unused, rest=" (`status --json` lists all as `unused`)")
         yield f"No task uses {names}. You can revoke the values that the newest version replaced."
+
+
+def _unused_text(condition: Condition) -> str:
+    """Return a secret's unused versions, as in ``db_v8 (version 1 in Vault), db v2 v3``."""
+    names = condition.unused_names or tuple(map(VersionName, condition.unused))
+    parts = [str(name) for name in names if name.docker_name]
+    if numbers := [name.short for name in names if not name.docker_name]:
+        parts.append(" ".join((condition.name, *numbers)))
+    return ", ".join(parts)
 
 
 def _is_up_to_date(condition: Condition) -> bool:
@@ -226,7 +243,7 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
             table.add_row(
                 Text(f"  {service.name}"),
                 "",
-                _version(service.version),
+                service.shown_version,
                 state_of(service),
                 service.reason,
                 tasks_of(service),
@@ -236,11 +253,12 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
 
 
 def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[str | Text]:
-    kept = " ".join(f"v{version}" for version in condition.versions) or "-"
+    names = condition.version_names or map(VersionName, condition.versions)
+    kept = " ".join(name.short for name in names) or "-"
     return [
         Text(condition.name, style="bold"),
-        _version(condition.vault_version),
-        _version(condition.running_version),
+        short_name(None, condition.vault_version),
+        short_name(condition.running_name, condition.running_version),
         _state(condition.state) + (", unchecked" if condition.unchecked else ""),
         condition.reason,
         "",
@@ -280,7 +298,8 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
             step += f" in {largest_unit(lease.next_at - now)}"
         if cause := cause_of_step(lease):
             step += f" ({cause})"
-        lines.append(f"{condition.name} v{lease.version}: {'; '.join([*parts, step])}")
+        name = condition.name_of(lease.version)
+        lines.append(f"{condition.name} {name.short}: {'; '.join([*parts, step])}")
         if limits:
             lines += [f"  {text} in {largest_unit(at - now)}" for text, at in other_limits(lease)]
     return lines
@@ -311,10 +330,6 @@ def _credential_names(lease: LeaseCondition) -> list[str]:
     role = [f"static role {lease.role}"] if lease.static else []
     role += [f"serial {lease.serial}"] if lease.serial else []
     return role + ([f"user {lease.user}"] if lease.user else [])
-
-
-def _version(number: int | None) -> str:
-    return "-" if number is None else f"v{number}"
 
 
 def _state(state: State) -> Text:

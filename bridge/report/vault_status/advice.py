@@ -175,7 +175,8 @@ class VaultReader:
                 text = sentence(step, f"{_kv_cli('put', source)} @fields.json")
                 if corrects and self.good:
                     restore = _kv_cli("rollback", source, f"-version={self.good}")
-                    text += f", or go back unless v{self.good} has leaked: `{restore}`"
+                    good = self.condition.name_of(self.good)
+                    text += f", or go back unless {good} has leaked: `{restore}`"
                 return text
             case Undelete():
                 flag = f"-versions={self.condition.vault_version}"

@@ -105,7 +105,7 @@ def _repeats_the_value(complete: SecretVersion, versions: Sequence[SecretVersion
     """Return whether a version has the value that services had before it."""
     # After `vault kv rollback` the preceding version is the bad one, which was never good.
     replaced = next((v for v in versions if v.good and v.identity != complete.identity), None)
-    if replaced and replaced.id in _ids_with_same_value(complete, versions):
+    if replaced and replaced.id in ids_with_same_value(complete, versions):
         return True
     if replaced and not replaced.identity.by_hand:
         return False
@@ -132,13 +132,11 @@ def replaced_number(
     """
     if complete is None:
         return None
-    same = _ids_with_same_value(complete, versions)
+    same = ids_with_same_value(complete, versions)
     replaced = next((v for v in versions if v.good and v.id not in same), None)
     if replaced is None or replaced.identity.by_hand:
         return None
-    old, new = replaced.identity, complete.identity
-    same_life = (old.source, old.path_created) == (new.source, new.path_created)
-    return old.version if same_life and old.version < new.version else None
+    return replaced.as_replaced_by(complete.identity).number
 
 
 def _is_handed_out(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
@@ -162,7 +160,7 @@ def unretired(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
     """Return the versions with another value than the complete one that may not be revoked yet."""
-    same = _ids_with_same_value(complete, versions)
+    same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     needed = needed_values(complete, others, swarm, swarm.as_of)
     return [version for version in others if not _is_retired(version, complete, needed)]
@@ -177,7 +175,7 @@ def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, 
     )
 
 
-def _ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
+def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the same bytes, and of the copies that `resync` made."""
     copies = [version for version in versions if version.identity == complete.identity]
     return set[str]().union(*(same_content(copy, versions) for copy in copies))

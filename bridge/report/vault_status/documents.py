@@ -36,6 +36,20 @@ class Version:
 
 
 @dataclass(frozen=True, slots=True)
+class Freed:
+    """A value that a rotation has taken out of use.
+
+    Attributes:
+        name: Its name for people.
+        version: None if no number in Vault stands for it.
+    """
+
+    name: str
+    docker_secret: str
+    version: int | None
+
+
+@dataclass(frozen=True, slots=True)
 class ServiceStatus:
     """One service of a secret, as in ``status --json``."""
 
@@ -76,6 +90,10 @@ class SecretStatus:
         cause: The reason from which ``to_do`` follows; None from an older bridge.
         error: The cause of a failure alone, where ``summary`` says the rest of ``message``.
         replaced: The version whose value ``former`` is about, if its number is unambiguous.
+        freed: All values that the latest rotation has freed; empty until it has, if they are
+            unknown, and from an older bridge.
+        vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
+            None if the number says it all.
         answers: For the newest credential, ``complete`` and each of ``failed``: its number, and the
             ``created_time`` of the last write to ``rotate_on`` that it answers. None from an older
             bridge.
@@ -124,6 +142,9 @@ class SecretStatus:
     unchecked: str | None = None
     next_step: str | None = None
     steps: tuple[str, ...] = ()
+    freed: tuple[Freed, ...] = ()
+    vault_name: str | None = None
+    running_name: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -152,6 +173,8 @@ class Row:
     to_do: str = ""
     unchecked: str | None = None
     next_step: str | None = None
+    vault_name: str | None = None
+    running_name: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

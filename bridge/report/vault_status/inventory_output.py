@@ -16,6 +16,7 @@ from bridge.errors import Exit
 from bridge.model.reasons import State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import known_moment, largest_unit, timestamp
+from bridge.model.versions.version_name import VersionName
 from bridge.report.terminal.rows import FAILED, HELD, ROLLING, few, print_table, print_words
 from bridge.report.vault_status.documents import Row
 from bridge.report.vault_status.explanation import explained
@@ -123,8 +124,9 @@ def _style(row: Row) -> str:
 
 def _versions(row: Row) -> str:
     """Return the version in use, and the one that it should become."""
-    numbers = dict.fromkeys((row.running_version, row.vault_version))
-    return " -> ".join(f"v{number}" for number in numbers if number is not None)
+    versions = (row.running_version, row.running_name), (row.vault_version, row.vault_name)
+    names = (VersionName(number, name).short for number, name in versions if number is not None)
+    return " -> ".join(dict.fromkeys(names))
 
 
 def _state(row: Row) -> str:

@@ -78,11 +78,10 @@ def of_untried(
         return
     untried = (swarm.service_by_name.get(name) for name in untried_by(newest, secret, swarm))
     at_zero = [service for service in untried if service and not service.desired_tasks]
-    number = newest.identity.version
     if jobs := [service.name for service in at_zero if service.is_job]:
-        yield Obstacle(f"v{number} awaits the next run of {few(jobs)}", holds=True)
+        yield Obstacle(f"{newest.name} awaits the next run of {few(jobs)}", holds=True)
     if names := [service.name for service in at_zero if not service.is_job]:
-        text = f"no task has run v{number} for a whole bake, and {few(names)} is scaled to 0"
+        text = f"no task has run {newest.name} for a whole bake, and {few(names)} is scaled to 0"
         yield _obstacle(text, Step(f"scale {few(names)} up"), holds=True)
 
 

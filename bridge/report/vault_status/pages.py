@@ -50,6 +50,8 @@ def row_of(name: str, status: SecretStatus) -> Row:
         to_do=status.to_do,
         unchecked=status.unchecked,
         next_step=status.next_step,
+        vault_name=status.vault_name,
+        running_name=status.running_name,
     )
 
 

@@ -50,6 +50,7 @@ from bridge.report.vault_status.documents import (
     TreeEntry,
     Version,
 )
+from bridge.report.vault_status.freed import freed_by
 from bridge.report.vault_status.obstacles import Obstacle
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
@@ -390,6 +391,7 @@ class _Secret:
             {service.name for secret in hand_made for service in users.get(secret.id, ())}
         )
         status = replace(status, complete=None if left_behind else status.complete, former="in use")
+        status = replace(status, freed=())
         if status.before_since == "unused":
             status = replace(status, before_since="in use")
         if status.rollout != "idle":
@@ -451,19 +453,29 @@ class _Secret:
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
+            vault_name=current.name.docker_name if current else None,
+            running_name=condition.running_name.docker_name if condition.running_name else None,
         )
+        if reached and "unused" in (status.former, status.before_since):
+            status = replace(status, freed=freed_by(reached, self.versions, swarm))
         return wording.with_obstacles(self._with_summary(status, current), waits_for), waits_for
 
     def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
         reason = condition.cause or self.cause or self._hold_reason() or condition.reason
-        in_use = [v.identity.version for v in reversed(self.versions) if v.id in swarm.live_ids]
+        in_use = [v.name for v in reversed(self.versions) if v.id in swarm.live_ids]
         has_current = current is not None and current.id in swarm.live_ids
         failure = self._failure(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
         is_issuing = self.source.leased and is_due
         summary = wording.summary(
-            status, failure, reason, in_use, has_current=has_current, is_issuing=is_issuing
+            status,
+            failure,
+            reason,
+            in_use,
+            has_current=has_current,
+            is_issuing=is_issuing,
+            name=current.name if current else None,
         )
         summary += wording.hidden_failures(condition)
         summary += (
@@ -562,11 +574,11 @@ class _Secret:
             return ""
         failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
         if swarm.failure_on_removed(current) is not None and not failed:
-            return f"v{current.identity.version} failed on a service that was removed since"
+            return f"{current.name} failed on a service that was removed since"
         users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
         users |= {service.id for service in swarm.services_by_secret.get(current.id, ())}
         return wording.failure(
-            current.identity.version,
+            current.name,
             sorted(service.name for service in failed),
             rolled_back=not users if "" in ids else users.isdisjoint(ids),
         )

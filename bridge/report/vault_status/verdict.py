@@ -21,6 +21,7 @@ from bridge.report.vault_status.documents import (
     INDEX,
     SECRETS,
     Former,
+    Freed,
     Heartbeat,
     Index,
     SecretStatus,
@@ -68,6 +69,9 @@ class Verdict:
         ends_in: Seconds until a hold lifts by itself, if that is known.
         reached: Whether all tasks have the version, so that only the former value is awaited.
         frees: The words for the value that may be revoked now, such as ``v6``; else empty.
+        freed: Each value that may be revoked, where ``frees`` has only the last one's number;
+            empty if the bridge does not list them.
+        docker_name: The Docker secret that tasks have, unless the number says it all.
         keep_former: Whether the former value must stay valid unless the result is ``DONE``.
         is_imminent: Whether another verdict usually follows within moments.
         advances: Whether a service rolls, bakes, or waits for its turn.
@@ -81,6 +85,8 @@ class Verdict:
     ends_in: float | None = None
     reached: bool = field(default=False, kw_only=True)
     frees: str = field(default="", kw_only=True)
+    freed: tuple[Freed, ...] = field(default=(), kw_only=True)
+    docker_name: str | None = field(default=None, kw_only=True)
     keep_former: bool = field(default=True, kw_only=True)
     is_imminent: bool = field(default=False, kw_only=True)
     advances: bool = field(default=False, kw_only=True, compare=False)
@@ -283,8 +289,9 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     if unfollowed := _judge_unfollowed(goal, status):
         return unfollowed
     if goal.current and status.seen != goal.current:
-        unseen = "the request" if goal.path == status.rotate_on else f"v{goal.current.version}"
-        return _judge_unseen(unseen, status)
+        if goal.path == status.rotate_on:
+            return _judge_unseen("the request", status)
+        return _judge_unseen(_in_vault(goal.current.version, status), status)
     superseded = _is_superseded(goal, status)
     complete = _matches(goal, status, status.complete)
     if not complete and _has_failed(goal, status):
@@ -292,15 +299,25 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     if superseded:
         return _judge_superseded(goal, status, complete=complete)
     if complete:
-        return _judge_complete(goal, status, changed=changed)
+        verdict = _judge_complete(goal, status, changed=changed)
+        freed = status.freed if verdict.frees else ()
+        return replace(verdict, freed=freed, docker_name=status.running_name)
     return _judge_incomplete(goal, status)
+
+
+def _in_vault(number: int, status: SecretStatus) -> str:
+    """Return the words for a write to Vault, whose Docker secret the document does not name."""
+    is_kv = status.seen is not None and status.rotate_on is None
+    if is_kv and (status.running_name or status.vault_name):
+        return f"version {number} in Vault"  # the Docker secrets count differently
+    return f"v{number}"
 
 
 def _judge_failed(goal: Goal, status: SecretStatus) -> Verdict:
     """Judge a failed version. Waiting cannot cure it, so its verdict always has a step."""
     has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
     if _is_superseded(goal, status) or has_successor:
-        message = f"v{goal.wanted.version} failed; now {status.summary}"
+        message = f"{_in_vault(goal.wanted.version, status)} failed; now {status.summary}"
         return Verdict(Result.FAILED, message, _step_to_newest(goal, status))
     verdict = _verdict_from_status(Result.FAILED, status)
     if verdict.to_do:
@@ -394,7 +411,7 @@ def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Ve
     """Judge an earlier version. A later one may bring the former value back, so none is unused."""
     if complete and status.rollout == "held" and not goal.until_unused:
         return Verdict(Result.DONE, status.summary)  # the status's advice is on the later version
-    message = f"v{goal.wanted.version} is superseded: {status.summary}"
+    message = f"{_in_vault(goal.wanted.version, status)} is superseded: {status.summary}"
     return Verdict(Result.HELD, message, _step_to_newest(goal, status))
 
 
@@ -410,8 +427,8 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
     if former == "unchanged" and not changed:
         return _judge_unchanged(goal, status)
     if frees and status.since and status.since != status.complete:
-        to_do = f"revoke only the value that v{status.since.version} replaced"
-        to_do += f": tasks still use that of v{status.since.version}"
+        first = _in_vault(status.since.version, status)
+        to_do = f"revoke only the value that {first} replaced: tasks still use that of {first}"
         return Verdict(Result.DONE, status.summary, to_do, frees=frees)
     return Verdict(Result.DONE, status.summary, status.to_do, steps=status.steps, frees=frees)
 
@@ -425,7 +442,8 @@ def _judge_unchanged(goal: Goal, status: SecretStatus) -> Verdict:
     if status.since and status.before_since != "unchanged" and goal.path != status.rotate_on:
         first = status.since.version
         steps.append(
-            f"only for the older value that v{first} replaced, wait with --version {first}"
+            f"only for the older value that {_in_vault(first, status)} replaced,"
+            f" wait with --version {first}"
         )
     return Verdict(Result.HELD, status.summary, "; ".join(steps), steps=tuple(steps))
 

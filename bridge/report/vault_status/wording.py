@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
+from bridge.model.versions.version_name import VersionName
 from bridge.report.terminal.rows import few
 from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
@@ -45,20 +46,25 @@ _ALTHOUGH_IN_USE = {
 """The problem of a secret whose tasks all have the newest version, which is therefore not held."""
 
 
-def failure(version: int, services: Sequence[str], *, rolled_back: bool) -> str:
+def _named(version: int | VersionName) -> str:
+    return str(VersionName(version) if isinstance(version, int) else version)
+
+
+def failure(version: int | VersionName, services: Sequence[str], *, rolled_back: bool) -> str:
     """Return the part of a summary that says where a version failed."""
     where = f" on {few(services)}" if services else ""
-    return f"v{version} failed{where}{' and was rolled back' if rolled_back else ''}"
+    return f"{_named(version)} failed{where}{' and was rolled back' if rolled_back else ''}"
 
 
 def summary(
     status: SecretStatus,
     failed: str,
     reason: Reason,
-    in_use: Sequence[int],
+    in_use: Sequence[int | VersionName],
     *,
     has_current: bool = False,
     is_issuing: bool = False,
+    name: VersionName | None = None,
 ) -> str:
     """Return one line, which stays the same while a rollout goes from task to task.
 
@@ -68,13 +74,14 @@ def summary(
         in_use: The versions that tasks have.
         has_current: Whether the current one is among them; a deleted path counts from 1 again.
         is_issuing: Whether a new credential is due, which has no number yet.
+        name: The name of the current version, once it is mirrored.
     """
     used = _in_use(in_use)
-    current = f"v{status.vault_version}" if status.vault_version else "the secret"
+    current = _named(name or status.vault_version) if status.vault_version else "the secret"
     if failed:
         return f"{failed}; {used}"
     if status.rollout == "held":
-        return _held(status, reason, in_use, has_current=has_current)
+        return _held(status, reason, current, in_use, has_current=has_current)
     if status.reason == Reason.RELEASE_ROLLED_BACK:
         former = _FORMER[status.former] if status.complete else ""
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
@@ -85,19 +92,26 @@ def summary(
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
 
 
-def _in_use(numbers: Sequence[int]) -> str:
-    versions = " and ".join(f"v{number}" for number in numbers) or "no version"
-    return f"{versions} {'are' if len(numbers) > 1 else 'is'} in use"
+def _in_use(names: Sequence[int | VersionName]) -> str:
+    versions = " and ".join(map(_named, names)) or "no version"
+    return f"{versions} {'are' if len(names) > 1 else 'is'} in use"
 
 
-def _held(status: SecretStatus, reason: Reason, in_use: Sequence[int], *, has_current: bool) -> str:
+def _held(
+    status: SecretStatus,
+    reason: Reason,
+    current: str,
+    in_use: Sequence[int | VersionName],
+    *,
+    has_current: bool,
+) -> str:
     why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
     if status.vault_version is None and not in_use:
         return f"it is not mirrored{why}"
     if status.vault_version is None or (has_current and len(in_use) == 1):
         return f"{_in_use(in_use)}, but {_problem(status, reason)}{why}"
     where = " for some services" if has_current else ""
-    return f"v{status.vault_version} is held{where}{why}; {_in_use(in_use)}"
+    return f"{current} is held{where}{why}; {_in_use(in_use)}"
 
 
 def _problem(status: SecretStatus, reason: Reason) -> str:

@@ -1,0 +1,66 @@
+"""Lists the values that a complete rotation has taken out of use, which ``wait`` names."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge.model.stored.replaced import Replaced
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
+from bridge.model.versions.version_name import name_version
+from bridge.report.vault_status.completion import ids_with_same_value
+from bridge.report.vault_status.documents import Freed
+
+
+def freed_by(
+    complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> tuple[Freed, ...]:
+    """Return the values that services had before a version; empty if they are not known.
+
+    The caller must have established that no other value than that of ``complete`` is needed.
+    """
+    same = ids_with_same_value(complete, versions)
+    good = [version for version in versions if version.good and version.id not in same]
+    # A copy from `resync` has no label of its own.
+    labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
+    if labelled:
+        recorded = [entry for entry in labelled.replaces if entry.id not in same]
+        # The label cannot know what was adopted or rolled out after it was written.
+        further = [version for version in good if moment(version.good) > labelled.created]
+    else:
+        recorded = []
+        further = _retired_last(complete, good)
+    entries = (*recorded, *(version.as_replaced_by(complete.identity) for version in further))
+
+    names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
+    names_in_use.add(complete.docker_name)
+    freed = (_freed(e, complete, is_name_reused=e.docker_name in names_in_use) for e in entries)
+    return tuple(dict.fromkeys(freed))
+
+
+def _retired_last(complete: SecretVersion, good: Sequence[SecretVersion]) -> list[SecretVersion]:
+    """Return the last good version, and those that were declared unused together with it."""
+    if not good:
+        return []
+    last, *older = good
+    if last.identity.by_hand and complete.since:
+        return []  # a version in between is gone, and a list without it would mislead
+    return [last, *(version for version in older if last.unused and version.unused == last.unused)]
+
+
+def _freed(entry: Replaced, complete: SecretVersion, *, is_name_reused: bool) -> Freed:
+    if entry.number is None:
+        text = f"{entry.docker_name} (its number no longer applies in Vault)"
+    else:
+        name = name_version(
+            complete.secret,
+            entry.number,
+            entry.docker_name,
+            has_files=bool(complete.file),
+            is_generation=complete.identity.source.leased,
+        )
+        text = str(name)
+    if is_name_reused:
+        text = f"the former {text}"  # the Docker secret of that name has the new value now
+    return Freed(text, entry.docker_name, entry.number or None)
