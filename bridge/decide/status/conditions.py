@@ -31,7 +31,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.engine_phrases import in_plain_words
 from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
-from bridge.model.versions.version_name import VersionName
 
 
 def build_condition(
@@ -73,7 +72,7 @@ def build_condition(
         unused=unused_numbers,
         running_name=next((version.name for version in live), None),
         version_names=tuple(version.name for version in reversed(versions)),
-        unused_names=_unused_names(unused, unused_numbers),
+        unused_names=tuple(v.name for v in unused if v.identity.version in unused_numbers),
         rotation=_rotation_name(target, context.instance) if target else "",
         created=_content_created(versions, target, context),
         changed=last_change(services, stored),
@@ -147,13 +146,6 @@ def _unused_numbers(
     needed = {version.identity.version for version in versions if version.id not in unused_ids}
     numbers = dict.fromkeys(version.identity.version for version in unused)
     return tuple(number for number in numbers if number not in needed)
-
-
-def _unused_names(
-    unused: Sequence[SecretVersion], numbers: Sequence[int]
-) -> tuple[VersionName, ...]:
-    # Hand-made versions all have the number 0, but their names do not show it.
-    return tuple(v.name for v in unused if v.identity.by_hand or v.identity.version in numbers)
 
 
 def _rotation_name(target: Target, instance: str) -> str:
