@@ -45,6 +45,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "failing": list(condition.failing_services),
                 "cause": condition.innermost,
                 "to_do": _to_do(condition),
+                "stale_deploy": _stale_deploy(condition),
                 "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
                 "overdue_at": _time(condition.overdue_at),
@@ -75,6 +76,12 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
 
 def _docker_name(name: VersionName | None) -> str | None:
     return name.docker_name if name else None
+
+
+def _stale_deploy(condition: Condition) -> str | None:
+    if condition.reason == Reason.STALE_DEPLOY:
+        return condition.message
+    return next((f.message for f in condition.outranked if f.reason == Reason.STALE_DEPLOY), None)
 
 
 def _to_do(condition: Condition) -> str:

@@ -162,7 +162,15 @@ def of_hand_made(names: Sequence[str], services: Sequence[str]) -> Obstacle:
     text = f"the hand-made {few(sorted(names))} is still used by {few(services) or 'a task'}"
     if not services:
         return Obstacle(text)
-    return _obstacle(text, Step("list these services in the secret's `services`"), holds=True)
+    return _obstacle(
+        text,
+        Step(
+            "let their stack files name the alias, with `name:` below the present key",
+            when="the secret has one",
+        ),
+        Step("list these services in the secret's `services`"),
+        holds=True,
+    )
 
 
 def of_hand_made_aliases(names: Sequence[str], condition: Condition) -> Obstacle:
