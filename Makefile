@@ -30,7 +30,7 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-tests test-simulations test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-tests test-simulations test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -42,7 +42,7 @@ help:
 	@$(call group,One check at a time,lint types types-macos contracts unit house)
 	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault test-python)
 	@$(call group,Long tests and measurements,test-backends test-engines test-machines long-servers long-models days mutants acceptance chaos bench)
-	@$(call group,Build and release,image release docs-site docs-picture)
+	@$(call group,Build and release,image install release docs-site docs-picture)
 	@$(call group,This clone,setup lock clean)
 
 # `needs-LIST` is the virtual environment, and the system packages that packages.sh lists under that name.
@@ -229,8 +229,10 @@ chaos: needs-servers ## Run DURATION seconds of faults, drawn from SEED, on thre
 
 COUNT ?= 1000
 ROWS ?=
-days: $(STAMP) ## Play COUNT ordinary days, drawn from SEED, on fake servers; ROWS="wrong,deploys" plays those instead
-	@$(BIN)/python -m tests.days --seed $(SEED) --count $(COUNT) $(ROWS)
+SAVE ?=
+COMPARE ?=
+days: $(STAMP) ## Play COUNT ordinary days, drawn from SEED, on fake servers; ROWS="wrong,deploys" plays those instead; SAVE=a.json saves the outcomes, and COMPARE="a.json b.json" compares two runs
+	@$(BIN)/python -m tests.days --seed $(SEED) --count $(COUNT) $(if $(SAVE),--save $(SAVE)) $(if $(COMPARE),--compare $(COMPARE)) $(ROWS)
 
 CHANGES ?= 40
 ONLY ?=
@@ -287,6 +289,9 @@ BUILT := build/image
 TOOLS := $(BUILT)/tools
 image: image-and-tools ## Build the image; its base's digest and its bill of materials go to build/image
 	@rm -rf $(TOOLS)
+
+install: image ## Build the image, and put its launcher `vault-bridge` into the PATH; as root on a swarm manager
+	@sh image/install.sh $(IMAGE)
 
 # TAG: the Git tag that is being released, if there is one.
 TAG :=
