@@ -12,18 +12,20 @@ For example, a stack's file still names ``db_v1`` while the service runs on ``db
    *lost release* is a hold, since the service looks healthy while it runs the former release.
 4. The label is dropped once a later deploy has named the alias.
 
-A file that lacks the secret altogether takes the same steps, with an empty ``named``.
+A file that lacks the secret altogether takes the same steps, with an empty ``named``. The bridge
+puts a listed service's file back, which may be against its owner's will. So that notice outlasts
+the day, until the stack's file and the list agree.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.put_back import put_back_steps, who_asks
 from bridge.decide.rollout.step import Services
 from bridge.decide.services.retired import (
     HandMade,
@@ -33,27 +35,25 @@ from bridge.decide.services.retired import (
     last_rollout,
     retired_use,
 )
+from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
 from bridge.decide.versions.target import Target
-from bridge.model.advice.step import (
-    Command,
-    Setting,
-    Step,
-    Steps,
-    Write,
-)
-from bridge.model.advice.table import GIVE_ALIAS
-from bridge.model.configuration.desired import AskedBy, FileFields
+from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Annotate
-from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Do
 from bridge.model.stored.stale_deploy import StaleDeploy
-from bridge.model.swarm.service import Reference, Service, UpdateState
+from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import DEPLOY
 
 WARNING_LASTS = 86400.0
 """Seconds for which a stale deploy is shown."""
+
+_WHY_PUT_BACK = {
+    AskedBy.FILE: " because the entry's `services` lists it",
+    AskedBy.LABEL: " because its label asks for it",
+    AskedBy.REFERENCE: "",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +84,24 @@ def stale_deploys(targets: Iterable[Target], services: Services, context: Contex
                 decision = _decide(_Case(rollout.service, target, binding, context, hand_made))
                 if decision:
                     decisions.append(decision.about(target.secret.name))
+            if notes := tuple(_forget_former_users(target, services, context)):
+                decisions.append(Decision(chains=one_by_one(*notes)).about(target.secret.name))
     return total(decisions)
+
+
+def _forget_former_users(
+    target: Target, services: Services, context: Context
+) -> Iterator[Annotate]:
+    """Drop the labels of services that are rid of the secret, and may get it again one day."""
+    recorded_ids = {service_id for version in target.own for service_id in version.deploys}
+    if not recorded_ids:
+        return
+    user_ids = {rollout.service.id for rollout in services.users[target.secret.name]}
+    for service_id in sorted(recorded_ids - user_ids):
+        service = context.swarm.service_by_id.get(service_id)
+        # Swarm may still roll an unfinished update back.
+        if service and not (service.torn or service.returns_to):
+            yield from _forget_deploy(target, service, "is without the secret")
 
 
 def _decide(case: _Case) -> Decision | None:
@@ -99,7 +116,8 @@ def _decide(case: _Case) -> Decision | None:
     if deploy is None:
         return None
     if new_label is None and _is_replaced(case, deploy):
-        return Decision(chains=one_by_one(*_forget_deploy(case)))
+        notes = _forget_deploy(case.target, case.service, "names the secret")
+        return Decision(chains=one_by_one(*notes))
 
     holds = []
     if _is_release_lost(case, deploy):
@@ -107,8 +125,9 @@ def _decide(case: _Case) -> Decision | None:
 
     notices = []
     warning_ends = moment(deploy.at) + WARNING_LASTS
-    if context.now < warning_ends and not _is_corrected(case, deploy):
-        steps = () if deploy.named else _steps_for_missing(case)
+    lasts = context.now < warning_ends or (case.service.stack and not deploy.named)
+    if lasts and not _is_corrected(case, deploy):
+        steps = () if deploy.named else put_back_steps(case.binding)
         message = _stale_text(case, deploy)
         waits = _awaits_repair(case, deploy)
         notices.append(case.binding.held(Reason.STALE_DEPLOY, message, waits=waits, steps=steps))
@@ -130,19 +149,36 @@ def _awaits_repair(case: _Case, deploy: StaleDeploy) -> bool:
 
 
 def _is_replaced(case: _Case, deploy: StaleDeploy) -> bool:
-    """Return whether a later deploy has named the alias, and Swarm has carried it out."""
+    """Return whether a later deploy has named the secret, and Swarm has carried it out."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
-    if service.torn or not case.binding.on_alias or deploy.named in aliases:
+    if service.torn or deploy.named in aliases:
         return False
-    is_later = service.update == UpdateState.COMPLETED and service.update_started > deploy.started
-    return is_later and _stale_use(case) is None
+    if service.update not in (None, UpdateState.COMPLETED) or _stale_use(case):
+        return False
+    if (service.update_started or service.written) <= deploy.started:
+        return False
+    if _was_deployed_on_alias(case):
+        return True
+    # A deploy with `render` looks like any other update, so it ends no warning of the first day.
+    is_old = case.context.now >= moment(deploy.at) + WARNING_LASTS
+    return is_old and not deploy.named and seems_redeployed_with_same_files(service)
 
 
-def _forget_deploy(case: _Case) -> Iterator[Annotate]:
+def _was_deployed_on_alias(case: _Case) -> bool:
+    """Return whether the spec has all its files, and names the alias because a deploy does."""
+    binding = case.binding
+    if not binding.on_alias or binding.files.adds:
+        return False
+    # The bridge's own repair names the alias too, if the version has no other Docker secret.
+    repair_ids = {file.id for version in case.target.own for file in version.available.values()}
+    named_ids = {ref.docker_id or ref.secret_id for ref in binding.files.references}
+    return not named_ids <= repair_ids or seems_redeployed_with_same_files(case.service)
+
+
+def _forget_deploy(target: Target, service: Service, outcome: str) -> Iterator[Annotate]:
     """Drop the labels, or the warning would return when a rotation takes the alias away."""
-    service = case.service
-    why = f"a later deploy of {service.name} names the alias"
-    for version in case.target.own:
+    why = f"a later deploy of {service.name} {outcome}"
+    for version in target.own:
         if service.id in version.deploys:
             label = frozenset({DEPLOY + service.id})
             yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=label)
@@ -151,62 +187,8 @@ def _forget_deploy(case: _Case) -> Iterator[Annotate]:
 def _is_corrected(case: _Case, deploy: StaleDeploy) -> bool:
     """Return whether the advice was followed, as far as the swarm and the configuration show."""
     if not deploy.named:
-        return case.binding.on_alias  # the bridge's own update names the version
+        return _was_deployed_on_alias(case)
     return bool(case.target.secret.aliases) and not deploy.aliased
-
-
-def _steps_for_missing(case: _Case) -> Steps:
-    """Return the lines that a stack's file lacks, in YAML's flow style."""
-    secret, files = case.target.secret, case.binding.files
-    names = {**secret.names, **dict(secret.aliases)}  # `alias: true` gives the plain names
-    entries, sources = [], []
-    wanted: list[Reference | FileFields] = [*files.references, *files.adds]
-    for file in wanted:
-        source = names.get(file.file, secret.name)
-        sources.append(f"{source}: {{external: true}}")
-        entries.append(_entry(source, file))
-    listed = f"[{', '.join(entries)}]"
-    declared = f"{{{', '.join(dict.fromkeys(sources))}}}"
-    when = "the service still needs the secret"
-    return (
-        GIVE_ALIAS,
-        Step(
-            f"add it to {case.service.name} in the stack's file",
-            Setting("secrets", listed),
-            when=when,
-            then=True,
-        ),
-        Step("declare it at the top level", Setting("secrets", declared), then=True),
-        *_steps_to_take_away(case),
-    )
-
-
-def _steps_to_take_away(case: _Case) -> Steps:
-    """Return the steps after which a service neither has a secret, nor knows a valid value."""
-    secret, service = case.target.secret, case.service.name
-    unlist = f"remove {service} from the `services` of {secret.name}, and reload the bridge"
-    if any(m.service == service and m.asked_by == AskedBy.LABEL for m in secret.services):
-        unlist = f"remove the label that asks for {secret.name} from {service} in the stack's file"
-    return (
-        Step(unlist, when="the service is to lose the secret"),
-        # The bridge has put the secret back, and rolls every service whose spec names it.
-        Step("deploy the stack again without the secret", then=True),
-        Step("replace the value that it has had: write a new one", Write(), then=True),
-        Step("replace the credential that it has had", Command("rotate"), then=True),
-    )
-
-
-def _entry(source: str, file: Reference | FileFields) -> str:
-    """Return an entry of a service's ``secrets``, without the fields that have their default."""
-    fields = [f"source: {source}"]
-    if file.target and file.target != source:
-        fields.append(f"target: {json.dumps(file.target)}")
-    for key, owner in (("uid", file.uid), ("gid", file.gid)):
-        if owner not in (None, "0"):
-            fields.append(f"{key}: {json.dumps(owner)}")
-    if file.mode not in (None, 0o444):
-        fields.append(f"mode: 0{file.mode:o}")
-    return f"{{{', '.join(fields)}}}"
 
 
 def _stale_use(case: _Case) -> RetiredUse | None:
@@ -217,14 +199,9 @@ def _stale_use(case: _Case) -> RetiredUse | None:
 def _taken_away(case: _Case) -> RetiredUse | None:
     """Return the deploy that has left a service without a file that it had; None if none has."""
     service, binding = case.service, case.binding
-    if binding.files.references or binding.is_rollback or service.update in ROLLED_BACK:
+    if binding.is_rollback or not binding.swap:
         return None
-    if any(
-        v.is_quarantined_for(service.id) or v.is_blocked_for(service.id) for v in case.target.own
-    ):
-        return None  # the bridge may have rolled it back to a spec without the file
-    had_file = any(version.id in (service.previous or ()) for version in case.target.own)
-    if not (binding.swap and (binding.lost or had_file)):
+    if not has_lost_a_file(service, binding.files, case.target, case.context.swarm):
         return None
     return RetiredUse(name="", started=service.update_started or service.written, in_spec=True)
 
@@ -246,9 +223,10 @@ def _latest_deploy(
         # The label is proof enough, even if the engine has already dropped the failed tasks.
         deploy = replace(stored, rolled_back=True)
         return deploy, _record_deploy(case, deploy, Reason.RELEASE_ROLLED_BACK)
-    if not (service.stack or is_rolled_back_by_swarm(service)):
-        return stored, None  # a manual change has no stack file to repeat it
-    use = _stale_use(case)
+    if service.stack or is_rolled_back_by_swarm(service):
+        use = _stale_use(case)
+    else:
+        use = _taken_away(case)  # no stack file would repeat a manual change of the version
     if use is None:
         return stored, None
     if stored is None or _is_another_deploy(case, use, stored):
@@ -318,5 +296,11 @@ def _stale_text(case: _Case, deploy: StaleDeploy) -> str:
     effect = f"gave {case.service.name} the retired {deploy.named}"
     if not deploy.named:
         effect = f"took {case.target.secret.name} away from {case.service.name}"
-    text = f"a deploy at {timestamp(deploy.started)} {effect}"
-    return f"{text}, and Swarm rolled that release back" if deploy.rolled_back else text
+    update = "a deploy" if case.service.stack else "an update"
+    text = f"{update} at {timestamp(deploy.started)} {effect}"
+    if deploy.rolled_back:
+        return f"{text}, and Swarm rolled that release back"
+    if deploy.named:
+        return text
+    repair = "will put" if case.binding.files.adds else "has put"
+    return f"{text}, and the bridge {repair} the file back{_WHY_PUT_BACK[who_asks(case.binding)]}"

@@ -20,6 +20,7 @@ from bridge.decide.rollout.failed_release import failed_release_hold, failed_rel
 from bridge.decide.rollout.jobs import job_hold
 from bridge.decide.rollout.paging import was_up_at
 from bridge.decide.rollout.placement import no_node_hold, runs_on_current
+from bridge.decide.rollout.put_back import put_back_steps
 from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
@@ -408,7 +409,8 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
         message = f"it fails on {swap.to_name}: Swarm rolls that back each time"
         return binding.held(Reason.SERVICE_UNHEALTHY, message, until=until)
     message = f"somebody moves {service.name} away from {swap.to_name} again and again"
-    return binding.held(Reason.DRIFTED, message, until=until)
+    steps = put_back_steps(binding) if swap.adds else ()
+    return binding.held(Reason.DRIFTED, message, until=until, steps=steps)
 
 
 def _last_damping_in_lockout(rollout: ServiceRollout) -> float:

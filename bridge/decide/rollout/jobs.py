@@ -78,7 +78,7 @@ def _why_held(service: Service) -> tuple[str, Steps]:
     if service.may_be_a_server:
         return "it has a health check or a port, as a server does", either_kind(service)
     scale_to_zero = Step(
-        f"let the bridge scale {name} to 0, in its entry below `services`",
+        f"let the bridge scale {name} to 0, in its own entry or a new one below `rollout.services`",
         Setting("on_finished_job", "scale_to_zero"),
     )
     if service.starts_from_zero:
@@ -121,7 +121,11 @@ def either_kind(service: Service) -> Steps:
 
 
 def _declare(service: Service, kind: str, when: str | None = None) -> Step:
-    return Step(f"declare {service.name} a {kind}", Setting("kind", kind), when=when)
+    text = f"declare {service.name} a {kind}"
+    if service.declared is None:
+        # In a secret's `services`, the entry would also mount the file against a deploy.
+        text += f" in rollout.services.{service.name}"
+    return Step(text, Setting("kind", kind), when=when)
 
 
 def _scale(job: Service, count: int) -> Shell:

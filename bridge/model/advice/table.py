@@ -52,7 +52,14 @@ _RENDER = Step(
     page="how-to/deploy-a-stack.md",
 )
 GIVE_ALIAS = Step("give the secret an alias", ALIAS)
-_NAME_ALIAS = Step("let the stack's file name the alias", then=True)
+# Another key would rename the file in each container that has no `target` for it.
+NAME_ALIAS = Step(
+    "let the stack's file name the alias, with `name:` below its present key", then=True
+)
+UNLIST_REPLACED = Step(
+    "remove the service from this secret's `services`, or remove the entry",
+    when="a deploy has replaced the secret on purpose",
+)
 _AFTER_RESTORE = "this is expected after a restore of Vault"
 
 ROTATE = Step("request a new credential", Command("rotate"))
@@ -61,7 +68,7 @@ RESUME_ALL = Step("resume all secrets", Command("resume", for_all=True), when="t
 CORRECT_PATH = Step("correct the path in the configuration")
 RENDER_NEXT_RUN = replace(_RENDER, text="deploy its next run with the names that this prints")
 STOP_DEPLOYS = (Step("stop the deploys for one rollout, which begins after `rollout.timeout`"),)
-CURRENT_NAMES = (GIVE_ALIAS, _NAME_ALIAS, _RENDER)
+CURRENT_NAMES = (GIVE_ALIAS, NAME_ALIAS, _RENDER)
 
 
 def return_by_name(docker_name: str) -> Step:
@@ -294,6 +301,7 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
     ),
     Reason.SERVICE_MISSING: (
         Step("deploy the service, or remove it from the secret's `services`"),
+        Step("remove the whole entry", when="no other service needs the secret"),
     ),
     Reason.SERVICE_BUSY: (
         Step("wait for that update", Wait()),
@@ -312,7 +320,7 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
     ),
     Reason.DRIFTED: (
         replace(GIVE_ALIAS, when="deploys of a stack do that"),
-        _NAME_ALIAS,
+        NAME_ALIAS,
         Step("stop the other tool"),
         Step("retry, to move the service back", Command("retry"), then=True),
         Step("write a newer version", Write(), when="this one must not be used"),
@@ -396,6 +404,7 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.FIELDS_CHANGED: (
         Step("wait for the next rollout", Wait()),
         Step("apply them now", _bridge("sync", "--apply-fields")),
+        Step("edit the secret's `services`", when="the stack's file has the right fields"),
     ),
     Reason.CONTENT_CHANGED: (
         Step("wait for the next version, which has the change", Wait()),
@@ -407,6 +416,7 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.TARGET_TAKEN: (
         Step("see how to adopt the other one", _bridge("check"), when="it is a hand-made version"),
         Step("give one of them another `target`, or configure the `target` that you mean"),
+        UNLIST_REPLACED,
     ),
     Reason.FIELDS_SHARED: (
         Step("give all files the same"),

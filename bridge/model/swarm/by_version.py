@@ -91,7 +91,10 @@ class _Owners:
             # A manual rollback rejects the version that was rolled out, and any that was skipped.
             own = self.versions_of(previous) | (previous & self._view.alias_by_id.keys())
             previous = frozenset((*self._versions(service.id, previous).values(), *own))
-        return replace(service, references=references, previous=previous)
+        as_named = service.previous_docker_ids
+        return replace(
+            service, references=references, previous=previous, previous_as_named=as_named
+        )
 
     def task(self, task: Task) -> Task:
         ids = frozenset(self._versions(task.service_id, task.secret_ids).values())

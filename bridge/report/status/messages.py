@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain
 
 from bridge import encode
@@ -50,6 +50,11 @@ class _Message:
         if self.state == State.SYNCED:
             return self.secret.state == State.SYNCED and self.reason == self.secret.reason
         return self.text != NOT_ASKED.message
+
+    @property
+    def topic(self) -> tuple[str, Reason]:
+        """The key of the messages that share one list of steps."""
+        return self.secret.name, self.secret.reason
 
     @property
     def cause(self) -> tuple[str, Reason, State]:
@@ -113,17 +118,32 @@ def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> lis
     of_instance = map(condition_of_instance, unshown_instance_holds(conditions, holds))
     conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
     own = chain(*map(_messages, (*of_instance, *conditions)))
-    return [*own, *dict.fromkeys(_hold_messages(conditions, holds))]
+    put_back = chain(*map(_hidden_put_backs, conditions))
+    return [*own, *dict.fromkeys(_hold_messages(conditions, holds)), *put_back]
+
+
+def _hidden_put_backs(condition: Condition) -> Iterator[_Message]:
+    """Yield the warning of a file that the bridge has put back, if another finding outranks it."""
+    reason = Reason.STALE_DEPLOY
+    # Only a deploy that took a file away has steps of its own.
+    if condition.innermost == reason or all(own.reason != reason for own in condition.own_steps):
+        return
+    for finding in condition.outranked:
+        if finding.reason == reason:
+            warned = replace(
+                condition, state=State.SYNCED, reason=reason, cause=None, lost=False, deadline=None
+            )
+            yield _Message(warned, (), finding.message, reason, State.SYNCED)
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
-    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_somebody)
-    leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
+    by_topic = grouped((m.topic, m) for m in messages if m.needs_somebody)
+    leading = {topic: min(own, key=_distance_from_cause) for topic, own in by_topic.items()}
     by_cause = grouped((message.cause, message) for message in messages)
     for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
-        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m], layout)
+        yield from _step_lines([m.secret for m in alike if leading.get(m.topic) is m], layout)
 
 
 def _distance_from_cause(message: _Message) -> tuple[bool, bool]:

@@ -353,3 +353,70 @@ def test_a_service_that_never_had_the_secret_has_lost_nothing():
     shop.labels = {}
     shop.deploy()
     assert shop.cycle() == []
+
+
+def put_back(*, stack="shop", own_alias=False):
+    """Return a shop whose file an update took away, after the bridge's repair."""
+    shop = Shop(foreign("other"))
+    if own_alias:
+        shop.desired = desired_of(secrets=[replace(wanted("db", "api"), aliases=(("", "db_v2"),))])
+        shop.labels |= alias_labels("default", "db", "", "id-db_v2")
+    shop.update("other", UpdateState.UPDATING, shop.now - 2, stack=stack)
+    assert shop.cycle() == [STALE]
+    shop.repair()
+    shop.service = replace(shop.service, stack=stack)
+    assert (shop.cycle(), shop.standing) == ([], WARNED)
+    return shop
+
+
+@pytest.mark.parametrize(
+    ("write", "standing"),
+    [
+        ({}, WELL),
+        ({"scaled": True}, WARNED),
+        ({"forced_last": True}, WARNED),
+        ({"woken": "1"}, WARNED),
+    ],
+)
+def test_the_repair_with_an_adopted_alias_is_no_corrected_deploy(write, standing):
+    shop = put_back(own_alias=True)
+    shop.service = replace(shop.service, previous=shop.service.secret_ids, **write)
+    assert (shop.cycle(), shop.standing) == ([], standing)
+
+
+@pytest.mark.parametrize(("stack", "standing"), [("shop", WARNED), ("", WELL)])
+def test_a_file_that_was_put_back_is_reported_until_a_deploy_names_it(stack, standing):
+    shop = put_back(stack=stack)
+    assert ("Or add it to api" in next_step(shop.plan.conditions[0])) == bool(stack)
+    shop.now += 9 * 86400
+    assert (shop.cycle(), shop.standing) == ([], standing)
+    shop.service = replace(shop.service, previous=shop.service.secret_ids)
+    assert (shop.cycle(), shop.standing) == ([], WELL)
+
+
+def test_another_finding_does_not_hide_a_file_that_was_put_back():
+    shop = put_back()
+    shop.desired = desired_of("api", "removed")
+    shop.cycle()
+    assert shop.standing[1] == Reason.SERVICE_MISSING
+    assert "remove api from the `services` of db" in shown(shop.plan)
+    assert "deploy the service" in shown(shop.plan)
+
+
+def test_the_steps_to_take_a_secret_away_end_one_by_one():
+    shop = put_back()
+    shop.desired = desired_of(secrets=[wanted("db")])
+    shop.cycle()
+    assert next_step(shop.plan.conditions[0]).startswith("deploy the stack again without")
+    shop.update("other", UpdateState.COMPLETED, shop.now)
+    assert (shop.cycle(), shop.standing) == ([], WELL)
+    assert any(LABEL in note.drop for note in actions_of(shop.plan, Annotate))
+
+
+def test_tasks_reveal_the_loss_of_a_version_that_was_never_rolled_out():
+    shop = Shop(foreign("other"))
+    shop.labels = {GOOD: timestamp(ROTATED)}
+    former_tasks = shop.tasks
+    shop.deploy()
+    shop.tasks = former_tasks
+    assert shop.cycle() == [STALE]
