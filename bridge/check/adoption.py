@@ -6,6 +6,8 @@ from collections.abc import Iterable
 
 from bridge import encode
 from bridge.decide.versions.adoption import never_adopted
+from bridge.model.advice.table import NAME_ALIAS, UNLIST_REPLACED
+from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -29,8 +31,10 @@ def hold_message(
         for reference in service.references
         if reference.target in targets and not view.is_a_bridges(reference.secret_id)
     ]
-    if hold.reason != Reason.TARGET_TAKEN or not hand_made:
+    if hold.reason != Reason.TARGET_TAKEN:
         return f"{hold.reason}: {hold.message}"
+    if not hand_made:
+        return f"{hold.reason}: {hold.message}; {in_words([UNLIST_REPLACED])}"
     name, target = hand_made[0].secret_name, hand_made[0].target
     if never_adopted(secret):
         step = "list it in `adopt_names`"
@@ -39,9 +43,22 @@ def hold_message(
     message = (
         f"it is not rolled, since it has the hand-made {name} under the target {target}"
         f" ({hold.reason}): if that is a version of {secret.name}, {step};"
-        " otherwise give another `target`"
+        " otherwise give another `target`, or remove the service from `services`"
     )
     return with_file_warning(message, view.secret_by_id.get(hand_made[0].secret_id))
+
+
+def unrotated_message(secret: DesiredSecret, docker_secret: DockerSecret) -> str:
+    """Return the message for the unlisted services that have a hand-made version of a secret."""
+    is_alias = docker_secret.name in dict(secret.aliases).values()
+    if is_alias or not never_adopted(secret):
+        step = f"run `vault-bridge adopt {secret.name}`"
+    else:
+        step = f"list it below `secrets.{secret.name}.services`"
+        if secret.aliases:
+            step = f"{NAME_ALIAS.text}. Without a stack file, {step}"
+    message = f"it has the hand-made {docker_secret.name}, which no rotation replaces: {step}"
+    return with_file_warning(message, docker_secret)
 
 
 def with_file_warning(message: str, docker_secret: DockerSecret | None) -> str:

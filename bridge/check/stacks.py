@@ -35,8 +35,8 @@ def check_stacks(desired: Desired, view: SwarmView) -> Iterator[Finding]:
             name,
             f"it belongs to the stack {view.service_by_name[name].stack}, so each `docker stack"
             " deploy` gives it what the stack's file names, even a retired version: give"
-            f" {', '.join(secrets)} `alias: true` and let the file name the alias, or deploy with"
-            " the output of `vault-bridge render`",
+            f" {', '.join(secrets)} `alias: true` and let the file name the alias, with `name:`"
+            " below its present key, or deploy with the output of `vault-bridge render`",
         )
 
 
@@ -65,6 +65,8 @@ def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     for secret in desired.secrets:
         where = f"secrets.{secret.name}.alias"
         for docker_secret in view.hand_made_under_alias(secret):
+            if docker_secret.id in view.being_adopted(secret.name):
+                continue  # `adopt` has given this warning
             if warning := file_warning(docker_secret):
                 message = f"{warning}. Only then run `vault-bridge adopt {secret.name}`"
                 yield Finding(Level.WARNING, where, message)

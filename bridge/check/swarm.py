@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from posixpath import basename, normpath
 from typing import Any, TypeVar
 
-from bridge.check.adoption import hold_message, with_file_warning
+from bridge.check.adoption import hold_message, unrotated_message
 from bridge.check.bake import check_bake
 from bridge.check.causes import refused_content
 from bridge.check.images import check_digests
@@ -21,9 +21,10 @@ from bridge.decide.inputs.resolve import resolve
 from bridge.decide.rollout.jobs import advice_for_held
 from bridge.decide.services.files import files_of
 from bridge.decide.services.workers import seems_a_worker
-from bridge.decide.versions.adoption import never_adopted
 from bridge.decide.versions.target import missing_service
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.settings import Settings
@@ -134,12 +135,9 @@ def _check_hand_made(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     for secret in desired.secrets:
         listed = {mapping.service for mapping in secret.services}
         for docker_secret in hand_made.get(secret.name, ()):
-            message = (
-                f"it has the hand-made {docker_secret.name}, which no rotation replaces:"
-                f" list it below `secrets.{secret.name}.services`"
-            )
-            message += "" if never_adopted(secret) else f", or `vault-bridge adopt {secret.name}`"
-            message = with_file_warning(message, docker_secret)
+            if docker_secret.id in view.being_adopted(secret.name):
+                continue
+            message = unrotated_message(secret, docker_secret)
             for service in view.services_by_secret.get(docker_secret.id, ()):
                 if service.name not in listed:
                     yield Finding(Level.WARNING, service.name, message)
@@ -224,10 +222,9 @@ def _with_referrers(desired: Desired, view: SwarmView) -> Desired:
     """Add the services that are rolled only because they refer to a version of a secret."""
     secrets = []
     for secret in desired.secrets:
-        versions = view.mirrors_of(desired.instance, secret.name)
-        names = {
-            s.name for version in versions for s in view.services_by_secret.get(version.id, ())
-        }
+        own_ids = {version.id for version in view.mirrors_of(desired.instance, secret.name)}
+        own_ids |= view.being_adopted(secret.name)
+        names = {s.name for own_id in own_ids for s in view.services_by_secret.get(own_id, ())}
         names -= {mapping.service for mapping in secret.services}
         unlisted = (ServiceMapping(name, (), AskedBy.REFERENCE) for name in sorted(names))
         secrets.append(replace(secret, services=(*secret.services, *unlisted)))
@@ -260,6 +257,7 @@ def _check_services(
             raw = services.get(service.id) if service else None
             if service is None or raw is None:
                 message = missing_service(mapping.service, secret, view, desired.instance)
+                message += f" (to do: {in_words(USUAL_STEPS[Reason.SERVICE_MISSING])})"
                 cause = f"no service {mapping.service}"
                 yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
                 continue
@@ -376,6 +374,8 @@ def _check_mapping(
         return
     yield Finding(Level.OK, where, counted(service.desired_tasks, "task"))
     own = {version.id for version in view.mirrors_of(instance, secret.name)}
+    if not secret.content.files:  # hand-made files of several become aliases, and no version
+        own |= view.being_adopted(secret.name)
     named, former = secret.content.by_file, secret.former_names
     files = files_of(
         service, secret.name, mapping.files, own, view, unmapped, named=named, former_names=former

@@ -372,6 +372,7 @@ def _unmanaged(targets: Sequence[Target], context: Context) -> Iterator[Hold]:
         for _, name in secret.aliases:
             holder = swarm.secret_by_lower_name.get(name.lower())
             ours = {alias.id for alias in own} | {version.id for version in target.own}
+            ours |= swarm.being_adopted(secret.name)
             if holder and holder.id not in ours:
                 yield _name_taken_warning(secret.name, holder, context)
 

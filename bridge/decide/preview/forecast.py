@@ -87,9 +87,15 @@ def foresee(desired: Desired, world: World, plan: Plan, memory: Memory, now: flo
         failed=tuple(_services_in_state(State.DEGRADED, next_plan.conditions, reported)),
         waiting=tuple(_waiting(next_plan.conditions, reported, created)),
         notices=(*plan.notices, *_held_without_hold(plan)),
-        conditions=plan.conditions,
+        conditions=_conditions(plan, next_plan, world.swarm),
         duration=_duration(changes, world.swarm, desired.rollout),
     )
+
+
+def _conditions(plan: Plan, next_plan: Plan, swarm: SwarmView) -> tuple[Condition, ...]:
+    """Return the conditions to advise on. Before its adoption, a secret knows no version."""
+    adopted = {c.name: c for c in next_plan.conditions if swarm.being_adopted(c.name)}
+    return tuple(adopted.get(condition.name, condition) for condition in plan.conditions)
 
 
 def _after_requests(

@@ -211,6 +211,11 @@ class SwarmView:
         request = self.wishes.get(name)
         return request if request and request.do == do and not request.refused else None
 
+    def being_adopted(self, name: str) -> frozenset[str]:
+        """Return the ids of the Docker secrets in a secret's pending ``adopt`` request."""
+        request = self.wish_to(Do.ADOPT, name)
+        return frozenset(each.secret_id for each in request.adopts) if request else frozenset()
+
     def has_lost_state(self, instance: str) -> bool:
         """Return whether the state config is missing, although the instance has versions."""
         return not self.has_state and any(version.instance == instance for version in self.mirrors)
