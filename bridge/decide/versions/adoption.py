@@ -242,7 +242,7 @@ def steps_after_adoption(target: Target, mark: Quarantine) -> Steps:
             Command("resume"),
             when="Vault has the right value for it",
         ),
-        Step("write the next value, which every service gets", Write()),
+        Step("write a new value for all services", Write()),
     )
 
 

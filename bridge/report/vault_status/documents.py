@@ -146,6 +146,13 @@ class SecretStatus:
     vault_name: str | None = None
     running_name: str | None = None
 
+    def name_of_write(self, number: int) -> str:
+        """Return the words for a version whose Docker secret is unknown, or does not exist yet."""
+        is_kv = self.seen is not None and self.rotate_on is None
+        if is_kv and (self.running_name or self.vault_name):
+            return f"version {number} in Vault"  # the Docker secrets count differently
+        return f"v{number}"
+
 
 @dataclass(frozen=True, kw_only=True)
 class Row:

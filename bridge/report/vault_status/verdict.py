@@ -291,7 +291,7 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     if goal.current and status.seen != goal.current:
         if goal.path == status.rotate_on:
             return _judge_unseen("the request", status)
-        return _judge_unseen(_in_vault(goal.current.version, status), status)
+        return _judge_unseen(status.name_of_write(goal.current.version), status)
     superseded = _is_superseded(goal, status)
     complete = _matches(goal, status, status.complete)
     if not complete and _has_failed(goal, status):
@@ -305,19 +305,11 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     return _judge_incomplete(goal, status)
 
 
-def _in_vault(number: int, status: SecretStatus) -> str:
-    """Return the words for a write to Vault, whose Docker secret the document does not name."""
-    is_kv = status.seen is not None and status.rotate_on is None
-    if is_kv and (status.running_name or status.vault_name):
-        return f"version {number} in Vault"  # the Docker secrets count differently
-    return f"v{number}"
-
-
 def _judge_failed(goal: Goal, status: SecretStatus) -> Verdict:
     """Judge a failed version. Waiting cannot cure it, so its verdict always has a step."""
     has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
     if _is_superseded(goal, status) or has_successor:
-        message = f"{_in_vault(goal.wanted.version, status)} failed; now {status.summary}"
+        message = f"{status.name_of_write(goal.wanted.version)} failed; now {status.summary}"
         return Verdict(Result.FAILED, message, _step_to_newest(goal, status))
     verdict = _verdict_from_status(Result.FAILED, status)
     if verdict.to_do:
@@ -411,7 +403,7 @@ def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Ve
     """Judge an earlier version. A later one may bring the former value back, so none is unused."""
     if complete and status.rollout == "held" and not goal.until_unused:
         return Verdict(Result.DONE, status.summary)  # the status's advice is on the later version
-    message = f"{_in_vault(goal.wanted.version, status)} is superseded: {status.summary}"
+    message = f"{status.name_of_write(goal.wanted.version)} is superseded: {status.summary}"
     return Verdict(Result.HELD, message, _step_to_newest(goal, status))
 
 
@@ -427,7 +419,7 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
     if former == "unchanged" and not changed:
         return _judge_unchanged(goal, status)
     if frees and status.since and status.since != status.complete:
-        first = _in_vault(status.since.version, status)
+        first = status.name_of_write(status.since.version)
         to_do = f"revoke only the value that {first} replaced: tasks still use that of {first}"
         return Verdict(Result.DONE, status.summary, to_do, frees=frees)
     return Verdict(Result.DONE, status.summary, status.to_do, steps=status.steps, frees=frees)
@@ -442,7 +434,7 @@ def _judge_unchanged(goal: Goal, status: SecretStatus) -> Verdict:
     if status.since and status.before_since != "unchanged" and goal.path != status.rotate_on:
         first = status.since.version
         steps.append(
-            f"only for the older value that {_in_vault(first, status)} replaced,"
+            f"only for the older value that {status.name_of_write(first)} replaced,"
             f" wait with --version {first}"
         )
     return Verdict(Result.HELD, status.summary, "; ".join(steps), steps=tuple(steps))

@@ -77,7 +77,9 @@ def summary(
         name: The name of the current version, once it is mirrored.
     """
     used = _in_use(in_use)
-    current = _named(name or status.vault_version) if status.vault_version else "the secret"
+    current = "the secret"
+    if status.vault_version:
+        current = str(name or status.name_of_write(status.vault_version))
     if failed:
         return f"{failed}; {used}"
     if status.rollout == "held":
