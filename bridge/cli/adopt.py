@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Mapping
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from typing import IO, TYPE_CHECKING, Any
 
 import click
 
@@ -33,11 +33,26 @@ if TYPE_CHECKING:
     help="Names of hand-made Docker secrets besides NAME and NAME_vN, such as 'db-password-*'."
     " Behind the guard, list them in `adopt_names` instead.",
 )
-@click.option("--dry-run", is_flag=True, help="Show what would be adopted, and write nothing.")
+@click.option(
+    "--dry-run", is_flag=True, help="Show what would be adopted or copied, and write nothing."
+)
+@click.option(
+    "--copy",
+    is_flag=True,
+    help="Only copy the values in use to new paths in Vault, with your own token and Docker"
+    " access.",
+)
+@click.option(
+    "--from",
+    "archives",
+    metavar="FILE",
+    type=click.File("rb"),
+    help="For --copy: the files of other nodes, from the command that it prints; - for stdin.",
+)
 @click.option(
     "--locate",
     is_flag=True,
-    help="Only list a task's file with each value in use, for copying it to Vault.",
+    help="Only list a task's file with each value in use.",
 )
 @click.option("--reason", default="", help="Your reason; it is stored and shown.")
 @click.option("--wait", is_flag=True, help="Wait until it is carried out.")
@@ -53,6 +68,8 @@ def adopt(
     wait: bool,
     timeout: float,
     locate: bool = False,
+    copy: bool = False,
+    archives: IO[bytes] | None = None,
 ) -> None:
     """Take over Docker secrets that were made by hand, without rolling a service.
 
@@ -67,6 +84,11 @@ def adopt(
 
     The guard allows only the names that an entry below `secrets` gives. For others, such as those
     of a tree, `adopt` prints the entry to add.
+
+    If Vault lacks the values, run it with `--copy` first. That reads each value from a running
+    task, and writes it to the entry's path, byte for byte. It never changes an existing path. The
+    entry of a binary value gets `decode: base64`. It exits with 3 if a value is left, and prints
+    the next step.
     """
     from bridge.cli.adopt_locate import print_locations
     from bridge.operate.follow import follow
@@ -76,8 +98,17 @@ def adopt(
 
     if patterns and len(names) != 1:
         raise click.UsageError("--pattern needs exactly one NAME")
-    if locate and patterns:
-        raise click.UsageError("--locate takes no --pattern: list those names in `adopt_names`")
+    if (locate or copy) and patterns:
+        option = "--copy" if copy else "--locate"
+        raise click.UsageError(f"{option} takes no --pattern: list those names in `adopt_names`")
+    if copy and (locate or wait or reason):
+        raise click.UsageError("--copy only copies, so it takes no --locate, --wait or --reason")
+    if archives and not copy:
+        raise click.UsageError("--from needs --copy")
+    if copy:
+        from bridge.cli.adopt_copy import copy_values
+
+        sys.exit(copy_values(options, names, archives, dry_run=dry_run))
     configuration = options.load()
     if locate:
         print_locations(configuration, names, as_json=options.as_json)

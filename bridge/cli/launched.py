@@ -43,6 +43,8 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
     Args:
         arguments: The command's own options.
     """
+    if arguments.get("copy"):
+        return config  # it keeps the operator's variables, and must come before the deploy
     if command not in _EDITED | _DEPLOYED or arguments.get("engine") or arguments.get("own"):
         _note_edit_if_the_swarm_answers(command)
         return config
@@ -131,6 +133,18 @@ def _prepare_edited(engine: Engine, launcher: Launcher, config: str, *, login: b
         _note_edit(engine, launcher, Path(config))
     if login:
         install_secrets(deployment.read_secrets())
+
+
+def bridges_environment() -> dict[str, str]:
+    """Return the environment with the stack's variables for Vault in place of the operator's."""
+    if not is_launched():
+        return dict(os.environ)
+    from bridge.sidecar.launcher import Launcher
+    from bridge.sidecar.stack_file import read_stack
+
+    stack = read_stack(Launcher.of(os.environ).stack_file, os.environ)
+    others = {k: v for k, v in os.environ.items() if not k.startswith(("VAULT_", "BAO_"))}
+    return {**others, **stack.environment}
 
 
 def stack_has_guard() -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.desired import Content, Decode, Desired, DesiredSecret, Format
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import place_of
 from bridge.model.swarm.view import SwarmView
@@ -25,6 +25,66 @@ class TaskFile:
     container: str
     uid: str
     file: str
+
+
+@dataclass(frozen=True, slots=True)
+class ValueInUse:
+    """A file of a KV entry, with its newest hand-made Docker secret in use.
+
+    Attributes:
+        file: The key in the entry's ``files``; empty if the entry is one file.
+        files: The Docker secret's file in each running task, those of this node first.
+        why_not_copied: Why no such file can become the entry's field; None if it can.
+    """
+
+    secret: DesiredSecret
+    file: str
+    docker: DockerSecret
+    files: tuple[TaskFile, ...]
+    why_not_copied: str | None
+
+    @property
+    def name(self) -> str:
+        """The name of the entry, or of this one of its files."""
+        return self.secret.names[self.file]
+
+    @property
+    def content(self) -> Content:
+        """The rules that turn Vault's fields into this file."""
+        return self.secret.content.by_file[self.file]
+
+
+def values_in_use(
+    desired: Desired, view: SwarmView, node_names: Mapping[str, str], this_node: str, namespace: str
+) -> Iterator[ValueInUse]:
+    """Yield each file of the KV entries for which a service has a hand-made Docker secret."""
+    # With an entry `db_v2`, the Docker secret of that name is no version of `db`.
+    owners = {name: secret.name for secret in desired.secrets for name in secret.known_as}
+    for secret in desired.secrets:
+        if secret.kind != "kv":
+            continue
+        for file in secret.names:
+            for docker in hand_made_in_use(secret, file, view):
+                if owners.get(docker.name, secret.name) != secret.name:
+                    continue
+                files = sorted(task_files(docker, view, node_names))
+                files.sort(key=lambda each: each.node != this_node)
+                why = _why_not_copied(secret, file, docker, namespace)
+                yield ValueInUse(secret, file, docker, tuple(files), why)
+                break
+
+
+def _why_not_copied(
+    secret: DesiredSecret, file: str, docker: DockerSecret, namespace: str
+) -> str | None:
+    content = secret.content.by_file[file]
+    if content.format != Format.RAW or content.decode not in (None, Decode.BASE64):
+        return "the file is not one field, as text or in base64"
+    if docker.template_driver:
+        return "tasks have only the output of its template"
+    if secret.source.namespace != namespace:
+        return "its entry has a namespace of its own"
+    return None
 
 
 def hand_made_in_use(secret: DesiredSecret, file: str, view: SwarmView) -> list[DockerSecret]:

@@ -8,6 +8,7 @@ import uuid
 from base64 import b64decode
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
+from io import BytesIO
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -227,6 +228,19 @@ class Engine:
                 if marker == "end":
                     return dict(zip(paths, map(bytes.fromhex, contents), strict=True))
         return {}
+
+    def output_of(self, container: str, command: list[str], user: str) -> bytes:
+        """Run a command in a container of this node, and return its stdout."""
+        execution = self.api.exec_create(container, command, stderr=False, user=user)
+        # The SDK's own call waits without a timeout, as behind a proxy that cannot upgrade.
+        url = f"{self.api.base_url}/v{self.api.api_version}/exec/{execution['Id']}/start"
+        answer = self.api.post(url, json={}, timeout=self.api.timeout)
+        answer.raise_for_status()
+        frames = BytesIO(answer.content)
+        output = b""
+        while header := frames.read(8):  # its second half is the frame's length
+            output += frames.read(int.from_bytes(header[4:]))
+        return output
 
     def idle_task(self, image: str, seconds: int, container_fields: Json) -> Json:
         """Return the ``TaskTemplate`` of a task that only sleeps, on this node."""

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs vault-bridge from its image, on a swarm manager. `vault-bridge init` wrote this file, and
-# `vault-bridge deploy` keeps it up to date. Link it into your PATH.
+# Runs vault-bridge from its image, on a swarm manager. `make install` or `vault-bridge init` wrote
+# this file, and `vault-bridge deploy` keeps it up to date. It works through a link in your PATH.
 set -eu
 folder=@folder@
 config=@config@
@@ -119,7 +119,7 @@ fi
 
 bridge=$(bridges) || fail 4 "the engine at $socket does not answer: start Docker"
 bridge=${bridge%%"$newline"*}  # the newest
-subcommand='' before='' watch='' patterns='' piped='' image=${BRIDGE_IMAGE:-}
+subcommand='' before='' watch='' patterns='' piped='' copies='' image=${BRIDGE_IMAGE:-}
 for word; do
   case $word in --*=*) before=${word%%=*} word=${word#*=} ;; esac
   case $before in
@@ -132,6 +132,7 @@ for word; do
   esac
   case $word in
     - | /dev/stdin) add -i; piped=yes ;;
+    --copy) copies=yes ;;
     --watch) watch=vault-bridge-watch-$$ ;;
     '' | -*) ;;
     *) share "$(dirname -- "$word")"
@@ -139,6 +140,11 @@ for word; do
   esac
   before=$word
 done
+case $subcommand:$* in
+  *--help*) ;;
+  deploy:*) [ -e "$folder/$stack_file" ] ||
+    fail 2 "there is no $folder/$stack_file yet: \`vault-bridge init --guard\` writes it" ;;
+esac
 image=${image:-$(deployed '{{.Image}}')}
 image=${image:-$last_image}
 
@@ -158,6 +164,13 @@ for each in $(deployed '{{range .Mounts}}{{.Source}}:{{.Target}}{{println}}{{end
 done
 case $options in *:/var/lib/vault-bridge*) ;; *) share /var/lib/vault-bridge ;; esac
 
+if [ "$subcommand:$copies" = adopt:yes ]; then
+  subcommand='adopt --copy'
+  # The engine's copies of the tasks' secrets are there. Without root, the command uses `cat` in a task.
+  containers=$(docker info --format '{{.DockerRootDir}}')/containers
+  [ ! -r "$containers" ] || add -v "$containers:$containers:ro"
+fi
+
 network=host stand_in=''
 case $subcommand in
   check | plan | sync | adopt | notify | status | evidence | deploy)
@@ -165,7 +178,7 @@ case $subcommand in
     [ -z "$bridge" ] || network=container:$bridge ;;  # names resolve as they do for the bridge
   run) fail 2 "the stack runs the bridge: use \`vault-bridge deploy\`" ;;
   health) [ -z "$bridge" ] || exec docker exec "$bridge" vault-bridge "$@" ;;
-  init | wait | list)  # these use the operator's own access to Vault
+  init | wait | list | 'adopt --copy')  # these use the operator's own access to Vault
     pass $(variables '^(VAULT_|BAO_|(HTTPS?|NO)_PROXY$|(https?|no)_proxy$)') HOME
     for each in $(values @vault_files@) "${HOME:-}/.vault-token" "${HOME:-}/.vault" "${HOME:-}/.bao"; do
       share "$each"

@@ -1,0 +1,178 @@
+"""`adopt --copy`: connects with the operator's own rights, and prints what became of each value."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+from typing import IO, Any
+
+import click
+
+from bridge import encode
+from bridge.cli.adopt_locate import find_values
+from bridge.cli.atomic_write import put
+from bridge.cli.launched import bridges_environment
+from bridge.cli.output import say
+from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
+from bridge.cli.wait.environment import connect
+from bridge.config import load
+from bridge.config.add_key import with_key
+from bridge.config.docker_context import current_engine
+from bridge.config.include import read_whole
+from bridge.errors import Exit
+from bridge.keys.vault_variables import VaultVariables
+from bridge.model.configuration.settings import DockerSettings, VaultSettings
+from bridge.model.swarm.engine_rights import GUARDED
+from bridge.model.versions.source import Source
+from bridge.operate.copy_values import Copier, Outcome, Result, require_kv2
+from bridge.operate.locate import ValueInUse
+from bridge.runtime.processes import is_launched, this_host
+from bridge.servers.swarm import Swarm
+from bridge.sidecar.engine import SOCKET
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.task_files import archive_command, read_archives, read_here
+
+
+def copy_values(
+    options: Options, names: Collection[str], archives: IO[bytes] | None, *, dry_run: bool
+) -> Exit:
+    """Copy the values in use of these entries, or of all, and return the exit code."""
+    archived = read_archives(archives) if archives else {}
+    if archives and not archived:
+        say("Warning: --from got no tar archive with a file.", err=True)
+    configuration = load(options.config, bridges_environment())
+    paths = _by_path(find_values(configuration, names), names)
+
+    outcomes: list[Outcome] = []
+    engine = _operators_engine(configuration.settings.docker)
+    environ = _operators_variables(configuration.settings.vault)
+    with connect(environ) as vault, closing(Swarm(engine)) as swarm:
+        for source in {source.mount: source for source in paths}.values():
+            require_kv2(vault, source)
+        copier = Copier(
+            vault=vault,
+            swarm=swarm,
+            read_here=partial(read_here, engine.host, swarm.info().get("DockerRootDir", "/")),
+            archived=archived,
+            add_decode=partial(_add_decode, options.config, dry_run=dry_run),
+            dry_run=dry_run,
+        )
+        for source, of_path in paths.items():
+            for outcome in copier.copy(source, of_path):
+                outcomes.append(outcome)
+                if not options.as_json:
+                    say(_describe(outcome, dry_run=dry_run))
+
+    next_step = _next_step(outcomes, options.config, names, dry_run=dry_run)
+    if options.as_json:
+        documents = [_outcome_json(outcome) for outcome in outcomes]
+        print_json({"values": documents, "next_step": next_step, "dry_run": dry_run})
+    elif next_step:
+        say(f"\nTo copy the values that cannot be read from here, run:\n  {next_step}")
+    elif not outcomes:
+        say("There is nothing to copy: no service has a hand-made Docker secret of these entries.")
+    return Exit.HELD if any(each.result is Result.LEFT for each in outcomes) else Exit.DONE
+
+
+def _by_path(values: list[ValueInUse], names: Collection[str]) -> dict[Source, list[ValueInUse]]:
+    """Return the paths of the named entries with all their values: a path is written only once."""
+    paths: dict[Source, list[ValueInUse]] = {
+        value.secret.source: [] for value in values if not names or value.secret.name in names
+    }
+    for value in values:
+        if value.secret.source in paths:
+            paths[value.secret.source].append(value)
+    return paths
+
+
+def _operators_engine(configured: DockerSettings) -> DockerSettings:
+    """Return the configured engine, or in place of a guard the one that `docker` would use."""
+    with closing(Swarm(configured)) as swarm:
+        if GUARDED not in swarm.version():
+            return configured
+    keys, _ = current_engine(os.environ)
+    return DockerSettings(keys.pop("host", SOCKET), plaintext=False, **keys)
+
+
+def _operators_variables(bridges: VaultSettings) -> dict[str, str]:
+    """Return the operator's environment, with the namespace in which the bridge will read."""
+    variables = VaultVariables.of_operator(os.environ, prefer_agent=True)
+    address = variables.settings.get("address", bridges.address)
+    if address.rstrip("/") != bridges.address.rstrip("/"):
+        say(
+            f"Note: ${variables.variable_for('address')} is not the bridge's address for Vault,"
+            f" {bridges.address}. Both must lead to the same Vault.",
+            err=True,
+        )
+    namespaces = ("VAULT_NAMESPACE", "BAO_NAMESPACE")
+    environ = {name: text for name, text in os.environ.items() if name not in namespaces}
+    return environ | {f"{variables.tool.upper()}_NAMESPACE": bridges.namespace}
+
+
+def _add_decode(config: str, value: ValueInUse, *, dry_run: bool) -> str | None:
+    """Give a value's entry ``decode: base64``; return its file, or None if that is not possible."""
+    source, key = read_whole(config).origin(("secrets", value.secret.name))
+    if value.file:
+        key += ("files", value.file)
+    file = Path(source.file).resolve()
+    try:
+        text = with_key(file.read_bytes().decode(), key, "decode", "base64")
+        if text is None or not os.access(file, os.W_OK):
+            return None
+        if not dry_run:
+            former = file.stat()
+            put(file, text.encode(), former.st_mode & 0o777)
+            with suppress(PermissionError):  # only root gives a file away
+                os.chown(file, former.st_uid, former.st_gid)
+    except (OSError, UnicodeError, click.UsageError):
+        return None
+    return source.file
+
+
+def _next_step(
+    outcomes: Sequence[Outcome], config: str, names: Collection[str], *, dry_run: bool
+) -> str | None:
+    """Return the command that repeats this one with the files of other nodes, if it needs any."""
+    values = [outcome.value for outcome in outcomes if outcome.needs_archive]
+    if not values:
+        return None
+    words = [Launcher.of(os.environ).file.name if is_launched() else "vault-bridge"]
+    if config != os.environ.get("BRIDGE_CONFIG", DEFAULT_CONFIG):
+        words += ["-c", config]
+    words += ["adopt", *names, "--copy", "--from", "-"]
+    if dry_run:
+        words.append("--dry-run")
+    return f"{archive_command(values, this_host())} | {encode.shell(*words)}"
+
+
+def _describe(outcome: Outcome, *, dry_run: bool) -> str:
+    value = outcome.value
+    if outcome.result is Result.PRESENT:
+        text = f"already in {value.secret.source}"
+    elif outcome.result is Result.COPIED:
+        verb = "would be copied" if dry_run else "copied"
+        text = f"{verb} to {value.secret.source}, field {value.content.field}"
+    else:
+        text = f"not copied: {outcome.message}."
+    if outcome.edited:
+        verb = "would get" if dry_run else "gets"
+        edit = f"its entry in {outcome.edited} {verb} `decode: base64`"
+        text = f"{text.removesuffix('.')}. It is binary, so {edit}."
+    return f"{value.docker.name}: {text}"
+
+
+def _outcome_json(outcome: Outcome) -> dict[str, Any]:
+    value = outcome.value
+    return {
+        "name": value.name,
+        "docker_secret": value.docker.name,
+        "mount": value.secret.source.mount,
+        "path": value.secret.source.place,
+        "field": value.content.field,
+        "result": outcome.result.value,
+        "message": outcome.message,
+        "edited": outcome.edited,
+    }

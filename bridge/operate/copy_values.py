@@ -1,0 +1,199 @@
+"""Copies the hand-made values in use to new paths in Vault, with an operator's own rights.
+
+Each path gets one write with all its fields, which succeeds only if the path has no version. So
+nothing is overwritten, and a run that is interrupted leaves each path complete or absent. The
+engine confirms the bytes of each value first, so the source of a file needs no trust.
+"""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import StrEnum
+from urllib.parse import quote
+
+from bridge import encode
+from bridge.errors import ContentRefused, VaultRefused
+from bridge.model.content.payload import MAX_BYTES, Concealed, render
+from bridge.model.versions.source import Source
+from bridge.operate.adopt import CannotAdopt
+from bridge.operate.locate import ValueInUse
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.servers.vault.documents import Documents, WrittenMeanwhile, mount_of
+from bridge.servers.vault.http import HttpError
+from bridge.servers.vault.session import data_of
+
+
+class Result(StrEnum):
+    """The result for one value."""
+
+    COPIED = "copied"
+    PRESENT = "present"
+    LEFT = "left"
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """The result for one value, with its details.
+
+    Attributes:
+        message: Why it is left, and what to do.
+        edited: The file of the configuration in which its entry gets ``decode``.
+        needs_archive: Whether the next run needs its file from the node that has it.
+    """
+
+    value: ValueInUse
+    result: Result
+    message: str | None = None
+    edited: str | None = None
+    needs_archive: bool = False
+
+
+@dataclass(slots=True, repr=False)  # it holds a secret value (I6)
+class _Field:
+    """A value on its way into a new path: its text for Vault, or the obstacle; see ``Outcome``."""
+
+    value: ValueInUse
+    text: str | None = None
+    obstacle: str | None = None
+    edited: str | None = None
+    needs_archive: bool = False
+
+
+def require_kv2(vault: Vault, source: Source) -> None:
+    """Raise ``CannotAdopt`` unless the mount is known to be KV v2; version 1 ignores ``cas``."""
+    mount, engine = mount_of(vault.session, f"{source.mount}/{source.place}")
+    if (mount, engine) == (source.mount, "kv2"):
+        return
+    if engine in ("kv1", "generic"):
+        upgrade = encode.shell("vault", "kv", "enable-versioning", f"{mount}/")
+        raise CannotAdopt(
+            f"{mount}/ is a KV version 1 engine, so nothing was written",
+            hint=f"give the entries a KV v2 `mount`, or run `{upgrade}`, which changes the API"
+            " paths for all clients and policies of that mount",
+        )
+    if not engine:
+        # A gateway may block the lookup of mounts. Only version 2 has these settings.
+        with suppress(HttpError):
+            settings = data_of(vault.session.read(f"{quote(source.mount)}/config"))
+            if {"cas_required", "max_versions"} <= settings.keys():
+                return
+    raise CannotAdopt(
+        f"your token finds no KV v2 engine at {source.mount}/, so nothing was written",
+        hint="correct `mount`, or log in with a token that may write there",
+    )
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Copier:
+    """Copies the values of one path at a time.
+
+    Attributes:
+        read_here: Yields what this machine has as a value's file.
+        archived: The files from other nodes, by the ids of their Docker secrets.
+        add_decode: Gives a value's entry ``decode: base64``. It returns the name of the edited
+            file, or None if it cannot edit it.
+    """
+
+    vault: Vault
+    swarm: Swarm
+    read_here: Callable[[ValueInUse], Iterable[Concealed]]
+    archived: dict[str, Concealed]
+    add_decode: Callable[[ValueInUse], str | None]
+    dry_run: bool
+
+    def copy(self, source: Source, values: Sequence[ValueInUse]) -> list[Outcome]:
+        """Create a path with these values, or compare them with the path if it exists."""
+        documents = Documents(self.vault.session, source.mount)
+        try:
+            # A deleted version keeps its metadata, so such a path counts as existing too.
+            if not documents.metadata(source.place):
+                # The other writer may be this very request, repeated after a lost answer (I13).
+                with suppress(WrittenMeanwhile):
+                    return list(self._create(documents, source, values))
+            fields = documents.read(source.place).data
+        except VaultRefused as error:
+            return [Outcome(value, Result.LEFT, str(error)) for value in values]
+        return [self._compare(value, fields) for value in values]
+
+    def _create(
+        self, documents: Documents, source: Source, values: Sequence[ValueInUse]
+    ) -> Iterator[Outcome]:
+        for value in values:
+            if value.why_not_copied:
+                message = f"{value.why_not_copied}. Write its value to {source} yourself"
+                yield Outcome(value, Result.LEFT, message)
+        fields = [self._read_field(value) for value in values if not value.why_not_copied]
+
+        texts: dict[str, str] = {}
+        for field in fields:
+            name = field.value.content.field or ""
+            if field.text and texts.setdefault(name, field.text) != field.text:
+                field.obstacle = (
+                    "another entry has a different value for this field. Give one of them another"
+                    " `path` or `field`"
+                )
+
+        missing = ", ".join(field.value.docker.name for field in fields if field.obstacle)
+        if texts and not missing and not self.dry_run:
+            documents.write(source.place, texts, cas=0)
+
+        for field in fields:
+            if missing:
+                message = field.obstacle or f"{source} is written at once, and needs {missing} too"
+                yield Outcome(field.value, Result.LEFT, message, field.edited, field.needs_archive)
+            else:
+                yield Outcome(field.value, Result.COPIED, edited=field.edited)
+
+    def _read_field(self, value: ValueInUse) -> _Field:
+        field = _Field(value)
+        data = self._first_confirmed(value, self.read_here(value))
+        if data is None:
+            field.needs_archive = bool(value.files)
+            data = self._first_confirmed(value, [self.archived.get(value.docker.id)])
+        if data is None:
+            field.obstacle = _why_unread(value)
+            return field
+        if not value.content.decode:
+            with suppress(UnicodeDecodeError):
+                field.text = data.reveal().decode()
+                return field
+            # Vault stores only text. The edit comes first: a later run leaves the path alone.
+            field.edited = self.add_decode(value)
+            if field.edited is None:
+                field.obstacle = "it is binary. Give its entry `decode: base64`, and repeat this"
+        field.text = b64encode(data.reveal()).decode()
+        return field
+
+    def _compare(self, value: ValueInUse, fields: dict[str, object] | None) -> Outcome:
+        with suppress(ContentRefused):
+            if self._first_confirmed(value, [render(fields or {}, value.content)]):
+                return Outcome(value, Result.PRESENT)
+        state = "has no current version" if fields is None else "does not have this value"
+        message = f"{value.secret.source} exists already, and {state}"
+        return Outcome(value, Result.LEFT, f"{message}. Give the entry another `path`")
+
+    def _first_confirmed(
+        self, value: ValueInUse, candidates: Iterable[Concealed | None]
+    ) -> Concealed | None:
+        for data in candidates:
+            # The engine takes empty data as "unchanged", and would confirm it for any secret.
+            if data is None or not 0 < len(data.reveal()) <= MAX_BYTES:
+                continue
+            if self.swarm.holds(value.docker.id, value.docker.name, data):
+                return data
+        return None
+
+
+def _why_unread(value: ValueInUse) -> str:
+    if value.files:
+        return f"its file is on the node {value.files[0].node}"
+    secret = encode.shell(value.docker.name)
+    name = f"copy-{value.docker.id[:8]}"
+    return (
+        f"no running task has it. Run `docker service create --name {name} --secret {secret}"
+        f" busybox sleep 1h`, repeat the copy, and then run `docker service rm {name}`"
+    )
