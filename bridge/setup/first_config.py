@@ -83,6 +83,7 @@ class Answers:
         publish: Port at which the stack publishes the status page; 0 for none.
         own_service: The bridge's own service, if it runs as the stack.
         own_secrets: Names of that service's Docker secrets.
+        names_in_stack: The names that an existing stack file gives them, by their purpose.
     """
 
     address: str
@@ -106,6 +107,7 @@ class Answers:
     publish: int = 0
     own_service: str | None = None
     own_secrets: tuple[str, ...] = ()
+    names_in_stack: Mapping[str, str] = made_by(default_factory=dict)
 
     def file(self, part: str) -> str:
         """Return the path from which the bridge reads a part of its credential."""

@@ -23,7 +23,9 @@ def template() -> str:
 def docker_secrets(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
     """Return the bridge's own Docker secrets: the purpose of each, and its name in the swarm."""
     parts = [purpose for _, purpose in CREDENTIALS[answers.method]]
-    return {purpose: f"{prefix}{purpose}" for purpose in [*parts, *(["ca"] if answers.ca else [])]}
+    if answers.ca:
+        parts.append("ca")
+    return {purpose: answers.names_in_stack.get(purpose, f"{prefix}{purpose}") for purpose in parts}
 
 
 def stack(

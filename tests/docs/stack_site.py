@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import signal
 import subprocess
@@ -22,8 +23,10 @@ from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, s
 from tests.support.certificates import Authority
 from tests.support.database import Database
 from tests.support.images import docker, import_bridge, import_haproxy
+from tests.support.lab import ROOT
 from tests.support.log_lines import log_lines
 from tests.support.manager import Manager
+from tests.support.node_shell import ssh_to_nodes
 from tests.support.nodes import MultiNodeSwarm
 from tests.support.prefix import ReverseProxy
 from tests.support.processes import eventually
@@ -40,15 +43,20 @@ IMAGE, NEXT = f"vault-swarm-bridge:{__version__}", "vault-swarm-bridge:next"
 _NOT_DEPLOYED = "`vault-bridge deploy` applies it"
 APPLY = script_of(ADD, "3. Extend the policy, and deploy")
 
+EXAMPLE, _INSTALLATION, SHOP, ROTATE = blocks(sections("README.md")["Deploy"])
+INSTALL = shlex.join(["sh", str(ROOT / "image/install.sh"), IMAGE])
+"""`make install` without the build, since a site has the image."""
+INIT, _, DEPLOY = instead(_INSTALLATION, {"make install": INSTALL}).strip().rpartition("\n")
+
 
 class Site:
     """Managers, a Vault with a private CA, and the steps of an operator on the first manager."""
 
-    def __init__(self, exit_stack, folder, managers, postgres, **engine):
-        nodes = MultiNodeSwarm(folder / "nodes", managers=managers, workers=0, **engine)
+    def __init__(self, exit_stack, folder, managers, postgres, *, workers=0, **engine):
+        nodes = MultiNodeSwarm(folder / "nodes", managers=managers, workers=workers, **engine)
         self.nodes, self.folder = exit_stack.enter_context(closing(nodes)), folder
         self.swarm = nodes.engine("m1")
-        for node in nodes.names:
+        for node in nodes.managers:
             import_bridge(nodes.engine(node), IMAGE)
             nodes.show_socket(node, "/run/docker.sock")
         self.authority, address = Authority(folder / "ca"), PrivateSwarm.ADDRESS
@@ -63,6 +71,7 @@ class Site:
         login |= postgres.environ()
         self.manager = Manager(nodes, "m1", folder / "home", VAULT_CACERT=str(ca), **login)
         self.sh = self.manager.sh
+        exit_stack.enter_context(ssh_to_nodes(nodes, self.manager.home / "tools/ssh"))
         self.sh("vault secrets list | grep ^secret/ || vault secrets enable -path=secret kv-v2")
 
     @cached_property
@@ -98,9 +107,8 @@ class Site:
             import_haproxy(self.nodes.engine(node), "haproxy:3.0")
 
     def run_init(self, options="", *, haproxy=False):
-        example, deploy, _, _ = blocks(sections("README.md")["Deploy"])
-        self.sh(instead(example, {"make image\n": ""}))
-        init = deploy.strip().rpartition("\n")[0]
+        self.sh(EXAMPLE)
+        init = INIT
         if haproxy:
             init = instead(init, {"--guard": "--write-stack"})
             self.add_haproxy()
@@ -119,10 +127,9 @@ class Site:
         self.manager.edit("bridge.yaml", "\nrollout:\n", "\naudit: {}\nrollout:\n  bake: 1s\n")
 
     def deploy_and_rotate(self):
-        _, deploy, shop, rotate = blocks(sections("README.md")["Deploy"])
-        assert "of audit log a day" in self.sh(deploy.splitlines()[-1])
-        self.sh(for_a_test(shop))
-        assert self.sh(for_a_test(rotate)).endswith("second")
+        assert "of audit log a day" in self.sh(DEPLOY)
+        self.sh(for_a_test(SHOP))
+        assert self.sh(for_a_test(ROTATE)).endswith("second")
         self.wait_for("db_password")
         assert self.swarm.read("shop_api", "db_password") == ["second"] * 2
         status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
@@ -328,7 +335,7 @@ class Site:
 
     def open_page(self):
         token = self.manager.file("http_token").read_text()
-        urls = [f"http://10.123.0.{n + 1}:9180/" for n in range(len(self.nodes.names))]
+        urls = [f"http://10.123.0.{n + 1}:9180/" for n in range(len(self.nodes.managers))]
         for text in self.manager.browse(urls * 2, token):
             assert "db_password" in text
         for url in urls:

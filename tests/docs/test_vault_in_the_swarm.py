@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.pages import blocks, instead, script_of, sections, steps
-from tests.docs.stack_site import CERTIFICATES, IMAGE, Site
+from tests.docs.pages import instead, script_of, sections, steps
+from tests.docs.stack_site import CERTIFICATES, EXAMPLE, IMAGE, INIT, Site
 from tests.support.images import import_bridge
 from tests.support.manager import Manager
 from tests.support.nodes import MultiNodeSwarm
@@ -77,13 +77,11 @@ class SiteWithVault(Site):
         self.sh(f"{_AWAIT_SEALED}; vault operator unseal {self.key}; {_AWAIT_ACTIVE}")
 
     def install(self):
-        example, deploy, _, _ = blocks(sections("README.md")["Deploy"])
-        self.sh(instead(example, {"make image\n": ""}))
-        init = deploy.strip().rpartition("\n")[0]
+        self.sh(EXAMPLE)
         (options,) = re.findall(r"```text\n(.*)\n```", sections(PAGE)["Install"])
         address = options.partition(" --network")[0]
-        assert "--network" in self.sh(instead(init, {" init ": f" init {address} "}), 4)
-        self.sh(instead(init, {" init ": f" init {options} "}))
+        assert "--network" in self.sh(instead(INIT, {" init ": f" init {address} "}), 4)
+        self.sh(instead(INIT, {" init ": f" init {options} "}))
         self.hurry()
         self.manager.edit("bridge.yml", "interval: 4s", "interval: 12s")  # each starts a program
         self.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")

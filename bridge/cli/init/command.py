@@ -15,6 +15,7 @@ from bridge import encode
 from bridge.cli.atomic_write import is_there, put
 from bridge.cli.init import environment, networks
 from bridge.cli.init import stack as init_stack
+from bridge.cli.init.existing_login import ExistingLogin, find_login, names_in_stack, swarm_of
 from bridge.cli.init.questions import (
     MACHINE,
     METHODS,
@@ -187,7 +188,8 @@ def init(options: Options, /, **given: Any) -> None:
     administrator's token. It never prints the secret id.
 
     With `--existing` it takes the answers from the existing configuration, and does not change that
-    file. It also leaves an existing stack that differs, unless `--force` is given.
+    file. It also leaves an existing stack that differs, unless `--force` is given. It prints no
+    commands for a login that exists.
     """
     from bridge.cli.init.grant import token_of
 
@@ -196,11 +198,13 @@ def init(options: Options, /, **given: Any) -> None:
     stack_file = init_stack.stack_file_of(Path(options.config))
     init_options = networks.with_networks(init_options, answers, stack_file)
     networks.warn_of_loopback(answers)
+    login = ExistingLogin()
     if init_options.existing:
         _warn_of_former_name(configuration)
-    output = _output_document(
-        options.config, answers, init_options, configuration
-    )  # may refuse a path
+        stack = init_stack.stack_name(Path(options.config), answers, init_options)
+        login = find_login(configuration, answers, init_options.docker_prefix, stack)
+    # This may refuse a path, so it comes before any write.
+    output = _output_document(options.config, answers, init_options, configuration, login)
     launcher = init_stack.launcher_for(Path(options.config), answers, init_options)
     modes: dict[Path, int] = {}
     if launcher:
@@ -209,13 +213,15 @@ def init(options: Options, /, **given: Any) -> None:
         files |= stack_files
     steps: list[str] = []
     if init_options.apply:
+        if answers.stack and not login.lacks("secret_id"):
+            init_options = replace(init_options, to_docker_secrets=True)  # the login is there
         token = token_of(init_options.admin_token_file, init_options.admin_token_env)
         with _open_grant_for(configuration, answers, init_options, token) as grant:
             say("\n".join(grant.lines()), err=True)
             written = _write_files(files, init_options, modes)
             if _confirm_write(grant, init_options):
                 grant.carry_out(lambda line: say(line, err=True))
-            steps = list(_login_steps(grant, answers, init_options, configuration))
+            steps = list(_login_steps(grant, answers, init_options, configuration, login))
     elif init_options.to_docker_secrets:
         raise click.UsageError("--docker-secrets needs --apply")
     else:
@@ -230,12 +236,12 @@ def init(options: Options, /, **given: Any) -> None:
         lines = [*(f"Written: {file}" for file in written), "", *steps, "", *next_steps]
         say("\n".join(lines), err=True)
     else:
-        _print_output(options.config, answers, init_options, output, written)
+        _print_output(options.config, answers, init_options, output, written, login)
         say("\n".join(["", *map(encode.comment, next_steps)]))
 
 
 def _login_steps(
-    grant: Grant, answers: Answers, given: Given, configuration: Configuration
+    grant: Grant, answers: Answers, given: Given, configuration: Configuration, login: ExistingLogin
 ) -> Iterator[str]:
     """Yield a description of the login that `--apply` created, and the commands left to run."""
     from bridge.cli.init.grant import SECRET_ID
@@ -246,7 +252,9 @@ def _login_steps(
     vault = configuration.settings.vault
     page = "docs/how-to/rotate-its-own-credential.md"
     files = {"ca": answers.ca}
-    if not vault.auth.secret_id:
+    if not vault.auth.secret_id and login.is_in_vault:
+        yield f"Login: the existing one, with {answers.method}."
+    elif not vault.auth.secret_id:
         yield f"Login: {answers.method}, which you have to create:"
         commands = (*namespace_commands(vault), login_command(configuration.desired, vault))
         yield from (f"  {line}" for line in commands)
@@ -261,7 +269,7 @@ def _login_steps(
             yield f"Login: an AppRole secret id that does not expire. To rotate it: {page}"
     names = docker_secrets(answers, given.docker_prefix or PREFIX) if answers.stack else {}
     for part, name in names.items():
-        if not (given.to_docker_secrets and part in files):
+        if login.lacks(part) and not (given.to_docker_secrets and part in files):
             create_command = encode.shell(
                 "docker", "secret", "create", name, files.get(part, "FILE")
             )
@@ -300,6 +308,10 @@ def _answers_and_configuration(
         if given.apply and answers.ca == "FILE":
             raise click.UsageError("--ca is needed: the configuration has `vault.ca_file`")
         answers = replace(answers, folder=str(folder)) if answers.stack else answers
+        if answers.stack and not given.docker_prefix:
+            # A stack that is written again, as for --publish, must not lose its login.
+            names = names_in_stack(init_stack.stack_file_of(Path(options.config)))
+            answers = replace(answers, names_in_stack=names)
         return _with_connection_settings(answers, given), configuration, {}
     answers = _with_connection_settings(answers_to(given, folder), given)
     if answers.stack:
@@ -362,7 +374,11 @@ def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -
     and writes nothing; with ``--existing`` it reports that file and skips it.
     """
     to_write = {file: text for file, text in files.items() if not is_there(file, text.encode())}
-    existing = [str(file) for file in to_write if os.path.lexists(file)]
+    existing = [
+        str(file)
+        for file in to_write
+        if os.path.lexists(file) and not init_stack.is_first_launcher(file)
+    ]
     if existing and given.existing and not given.force:
         say(f"{', '.join(existing)}: already exists, and was left unchanged", err=True)
         to_write = {file: text for file, text in to_write.items() if str(file) not in existing}
@@ -402,9 +418,6 @@ def _open_store(configuration: Configuration, answers: Answers, given: Given) ->
     """Yield the files or the Docker secrets that get the bridge's credential."""
     from bridge.cli.init.grant import DockerSecrets, Files
     from bridge.cli.init.questions import credential_files
-    from bridge.keys.values import docker_host
-    from bridge.model.configuration.settings import DockerSettings
-    from bridge.servers.swarm import Swarm
     from bridge.setup.stack import PREFIX, docker_secrets
 
     if not given.to_docker_secrets:
@@ -415,11 +428,7 @@ def _open_store(configuration: Configuration, answers: Answers, given: Given) ->
         return
     if not answers.stack:
         raise click.UsageError("--docker-secrets needs --run-as stack")
-    try:
-        host = docker_host(answers.docker_host)
-    except ValueError as error:
-        raise click.UsageError(f"--docker-host: {error}") from None
-    with closing(Swarm(DockerSettings(host, plaintext=False, **answers.docker_tls))) as swarm:
+    with closing(swarm_of(answers)) as swarm:
         warnings = list(_hand_made_warnings(answers, swarm.secrets()))
         yield DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
     for warning in warnings:  # after the policies, which would scroll them away
@@ -454,11 +463,11 @@ def _confirm_write(grant: Grant, given: Given) -> bool:
 
 
 def _output_document(
-    config: str, answers: Answers, given: Given, configuration: Configuration
+    config: str, answers: Answers, given: Given, configuration: Configuration, login: ExistingLogin
 ) -> dict[str, Any]:
     """Return the policies, commands and stack as a document for ``--json``."""
     from bridge.report.policy import rules as written
-    from bridge.setup.stack import PREFIX, secret_commands, stack
+    from bridge.setup.stack import PREFIX, docker_secrets, secret_commands, stack
 
     desired, vault = configuration.desired, configuration.settings.vault
     output: dict[str, Any] = {
@@ -467,7 +476,8 @@ def _output_document(
     }
     if answers.stack:
         prefix = given.docker_prefix or PREFIX
-        output["docker_secrets"] = list(secret_commands(answers, prefix))
+        by_part = zip(docker_secrets(answers), secret_commands(answers, prefix), strict=True)
+        output["docker_secrets"] = [line for part, line in by_part if login.lacks(part)]
         output["stack"] = stack(
             answers, prefix, Path(config).name, guard=given.guard, networks=given.networks
         )
@@ -480,17 +490,21 @@ def _print_output(
     given: Given,
     output: dict[str, Any],
     written: list[str],
+    login: ExistingLogin,
 ) -> None:
     parts = [
         encode.comment(f"Written: {', '.join(written)}" if written else f"{config} is up to date.")
     ]
-    parts += output["policies"].values()
+    if not (login.is_in_vault and given.writes_stack):
+        parts += output["policies"].values()
+    vault_commands = () if login.is_in_vault else output["commands"]
     config_option = f" -c {encode.shell(config)}"
     lines = [
         line.replace("vault-bridge policy", f"vault-bridge{config_option} policy")
-        for line in (*output["commands"], *output.get("docker_secrets", ()))
+        for line in (*vault_commands, *output.get("docker_secrets", ()))
     ]
-    parts.append("\n".join(["# Run these commands to set this up:", *lines]))
+    if lines:
+        parts.append("\n".join(["# Run these commands to set this up:", *lines]))
     if answers.stack and not given.writes_stack:
         parts.append(output["stack"])
     say("\n\n".join(part.rstrip("\n") for part in parts))

@@ -56,7 +56,7 @@ def _missing_files(variables: VaultVariables, answered: set[str]) -> Iterator[st
         file = variables.settings.get(key)
         if file and key not in answered and not os.path.lexists(file):
             variable = variables.variable_for(key)
-            advice = "in a container, mount it with -v, as the README does for $VAULT_CACERT"
+            advice = "in a container, mount it with -v"
             yield f"${variable} names {file}, which is not here: {advice}"
 
 

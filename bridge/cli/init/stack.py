@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -47,14 +48,36 @@ def stack_file_of(config: Path) -> Path:
 
 def stack_name(config: Path, answers: Answers, given: Given) -> str:
     """Return the name of the bridge's own stack."""
-    from bridge.sidecar.launcher import Launcher
-
     if given.stack_name:
         return given.stack_name
-    if is_launched() and (present := Launcher.of(os.environ)).config == config.absolute():
+    present = _running_launcher()
+    if present and present.config == config.absolute() and not is_first_launcher(present.file):
         return present.stack
     name = "bridge" if answers.instance == "default" else f"bridge-{answers.instance}"
     return re.sub(r"[^\w-]", "-", name)
+
+
+def _running_launcher() -> Launcher | None:
+    from bridge.sidecar.launcher import Launcher
+
+    return Launcher.of(os.environ) if is_launched() else None
+
+
+def is_first_launcher(file: Path) -> bool:
+    """Return whether a file is the running launcher of `make install`, which has no stack yet."""
+    present = _running_launcher()
+    if present is None or present.file != file.absolute() or present.stack != "bridge":
+        return False
+    return not (present.stack_file.exists() or present.record.exists())
+
+
+def _is_linked(launcher: Launcher) -> bool:
+    """Return whether a launcher has started this command, or is in the PATH."""
+    present = _running_launcher()
+    if present and present.file == launcher.file.absolute():
+        return True
+    found = shutil.which(launcher.file.name)
+    return found is not None and Path(found).resolve() == launcher.file.resolve()
 
 
 def _own_image(answers: Answers) -> str:
@@ -150,6 +173,9 @@ def next_steps(
     """Yield the closing lines of `init`."""
     from bridge.sidecar.publishing import TOKEN
 
+    present = _running_launcher()
+    if present and present.config == Path(config).absolute() and present.stack_file.exists():
+        launcher = launcher or present  # its files need not be written again
     program = encode.shell("vault-bridge", *(("-c", config) if config != DEFAULT_CONFIG else ()))
     if answers.publish:
         yield f"The status page will be at port {answers.publish} of each manager."
@@ -157,7 +183,7 @@ def next_steps(
     yield from _alias_steps(answers, launcher.file.name if launcher else program)
     yield "Next:"
     if launcher:
-        if not is_launched():
+        if not _is_linked(launcher):
             yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
         yield f"  {encode.shell(launcher.file.name, 'deploy')}"
     elif answers.stack:

@@ -26,6 +26,8 @@ def config(tmp_path: Path) -> Path:
 
 def _init(config: Path, *arguments: str, typed: str = "", **environ: str) -> Result:
     words = ["-c", str(config), "init", *arguments]
+    if "--existing" in arguments:  # it asks the swarm for the login
+        environ["DOCKER_HOST"] = f"unix://{config.parent}/no-engine"
     return CliRunner().invoke(cli, words, input=typed, env={**NONE, **environ})
 
 

@@ -1,0 +1,32 @@
+#!/bin/sh
+# install.sh IMAGE: puts that image's launcher into the PATH, so that `vault-bridge init` can run.
+set -eu
+image=$1
+folder=/etc/vault-bridge
+launcher=$folder/vault-bridge
+link=/usr/local/bin/vault-bridge
+
+fail() { echo "Error: $1" >&2; exit 2; }
+[ "$(id -u)" = 0 ] || fail "this writes $launcher and $link: run it as root"
+if [ -e "$link" ] && [ "$(readlink -f "$link")" != "$(readlink -f "$launcher")" ]; then
+  fail "$link belongs to another installation: use that one, or remove it and repeat this"
+fi
+
+if [ -e "$launcher" ] && [ -e "$folder/bridge.yml" ]; then
+  # Only this launcher knows the stack's name. `deploy` updates it together with the bridge.
+  ln -sf "$launcher" "$link"
+  echo "The bridge is set up already. To run it on this image: vault-bridge deploy --image $image"
+  exit
+fi
+
+script=$(docker run --rm --network none --no-healthcheck --log-driver none \
+  --entrypoint /opt/vault-bridge/bin/python "$image" -m bridge.sidecar.first_launcher "$folder" "$image")
+mkdir -p "$folder" "$(dirname "$link")"
+printf '%s\n' "$script" >"$launcher"
+chmod 755 "$launcher"
+ln -sf "$launcher" "$link"
+if [ -e "$folder/bridge.yaml" ]; then
+  echo "Installed $link. Next: vault-bridge init --existing --guard"
+else
+  echo "Installed $link. Next: vault-bridge init --guard --apply --docker-secrets --admin-token-env VAULT_TOKEN"
+fi
