@@ -12,6 +12,7 @@ import pytest
 
 from bridge.config import load
 from bridge.model.cycle.plan_file import PlanFile
+from tests.compatibility.commits import since
 from tests.compatibility.importable import is_importable
 from tests.compatibility.stored import leaves, values_of, view_of
 from tests.compatibility.story import json_keys
@@ -42,20 +43,7 @@ def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_databas
     assert sorted(released("json-keys.txt") - keys) == []
 
 
-@pytest.mark.parametrize(
-    "release",
-    [
-        "bc1d07f",
-        "522fd98",
-        "bbce4c0",
-        "70793cf3",
-        "fa833ea9",
-        "c83e6de5",
-        "7691b012",
-        "e18580a3",
-        "be3f39d9",
-    ],
-)
+@pytest.mark.parametrize("release", since("bc1d07f"))
 def test_labels_and_state_config_open_whole(release):
     view = view_of(RELEASES / release)
     assert view.unread == ()
@@ -71,9 +59,7 @@ def test_labels_and_state_config_open_whole(release):
     assert "retry" in now["wishes"]
 
 
-@pytest.mark.parametrize(
-    "release", ["bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012", "e18580a3", "be3f39d9"]
-)
+@pytest.mark.parametrize("release", since("bbce4c0"))
 def test_labels_of_layout_2_keep_their_meaning(release):
     view = view_of(RELEASES / release)
     second, first = view.mirrors_of("shop-bridge", "shop-login")
@@ -100,10 +86,7 @@ def test_labels_of_layout_2_keep_their_meaning(release):
     [
         ("70793cf3", ["password"]),
         ("fa833ea9", ["password"]),
-        ("c83e6de5", ["user", "password"]),
-        ("7691b012", ["user", "password"]),
-        ("e18580a3", ["user", "password"]),
-        ("be3f39d9", ["user", "password"]),
+        *((release, ["user", "password"]) for release in since("c83e6de5")),
     ],
 )
 def test_aliases_of_layout_3_keep_their_meaning(release, recorded):
@@ -120,9 +103,7 @@ def test_aliases_of_layout_3_keep_their_meaning(release, recorded):
     assert first.unused
 
 
-@pytest.mark.parametrize(
-    "release", ["70793cf3", "fa833ea9", "c83e6de5", "7691b012", "e18580a3", "be3f39d9"]
-)
+@pytest.mark.parametrize("release", since("70793cf3"))
 def test_the_position_of_the_requests_in_vault_opens_whole(release):
     """A position that is not understood counts as none, and later requests would be skipped."""
     stored = json.loads((RELEASES / release / "swarm.json").read_text())
@@ -136,10 +117,7 @@ def test_the_position_of_the_requests_in_vault_opens_whole(release):
     assert set(leaves(label)) - set(leaves(json.loads(log.write()))) == set()
 
 
-@pytest.mark.parametrize(
-    "release",
-    ["522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012", "e18580a3", "be3f39d9"],
-)
+@pytest.mark.parametrize("release", since("522fd98"))
 def test_the_evidence_verifies_with_all_its_records(lab, release):
     file = RELEASES / release / "audit.jsonl"
     lab.settings(instance="shop-bridge")
@@ -147,10 +125,7 @@ def test_the_evidence_verifies_with_all_its_records(lab, release):
     assert shown["records"] == [json.loads(line) for line in file.read_text().splitlines()]
 
 
-@pytest.mark.parametrize(
-    "release",
-    ["522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012", "e18580a3", "be3f39d9"],
-)
+@pytest.mark.parametrize("release", since("522fd98"))
 def test_the_plan_file_opens_whole(release):
     text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
@@ -163,9 +138,7 @@ def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
     )
 
 
-@pytest.mark.parametrize(
-    "release", ["bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012", "e18580a3", "be3f39d9"]
-)
+@pytest.mark.parametrize("release", since("bbce4c0"))
 def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased(release):
     folder = RELEASES / release
     plan = json.loads((folder / "plan.json").read_text())

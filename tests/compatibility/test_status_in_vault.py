@@ -25,6 +25,7 @@ from bridge.report.vault_status.documents import (
 )
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import Goal, Instance, judge
+from tests.compatibility.commits import since
 from tests.compatibility.stored import leaves
 from tests.compatibility.story import unpacked, vault_environ
 
@@ -98,9 +99,7 @@ def test_a_stopped_release_confirms_nothing():
         assert [verdict.result for verdict in verdicts.values()] == ["away"]
 
 
-@pytest.mark.parametrize(
-    "release", ["70793cf3", "fa833ea9", "c83e6de5", "7691b012", "e18580a3", "be3f39d9"]
-)
+@pytest.mark.parametrize("release", since("70793cf3"))
 def test_list_prints_from_the_pages_what_the_release_printed(lab, release):
     """The secrets' own documents are left out, so that only the pages can supply the rows."""
     recorded = RECORDS[release]

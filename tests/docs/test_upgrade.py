@@ -24,7 +24,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
-PREVIOUS = "be3f39d9"
+PREVIOUS = "680d5e49"
 """The commit of the release that is upgraded."""
 
 _SECRETS = """\

@@ -1,0 +1,19 @@
+"""The commits of the releases, which name the folders in ``releases``."""
+
+COMMITS = (
+    "bc1d07f",
+    "522fd98",
+    "bbce4c0",
+    "70793cf3",
+    "fa833ea9",  # 0.2.0
+    "c83e6de5",  # 0.3.0
+    "7691b012",  # 0.4.0
+    "e18580a3",  # 0.5.0
+    "be3f39d9",  # 0.6.0
+    "680d5e49",  # 0.7.0
+)
+
+
+def since(commit):
+    """Return a release and all later ones."""
+    return COMMITS[COMMITS.index(commit) :]
