@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
-import re
 import uuid
 
-from tests.docs.pages import blocks, sections, steps
+from tests.docs.pages import blocks, instead, script_of, sections, steps, yaml_blocks
+from tests.docs.stack_site import INSTALL
 from tests.support.processes import eventually
 
 PAGE = "docs/how-to/from-hand-rotation.md"
+CONVERT, COPY, ADOPT, NAME_ALIASES, ROTATE = steps(PAGE)
+INCLUDE, ENTRIES, KINDS = yaml_blocks(sections(PAGE)[CONVERT])
 
 
-def page_commands():
-    """Return what an operator types, from the installed bridge to the confirmed rotation."""
-    script = "".join(block for step in steps(PAGE) for block in blocks(sections(PAGE)[step]))
-    script = re.sub(r"(?m)^(\S.*) && ", r"\1\n", script)
-    return re.split(r"\n(?!\s|done)", script.strip())
+def install(site):
+    """Follow the page's installation, with short waits."""
+    (commands,) = blocks(sections(PAGE)["Install the bridge"])
+    init, _, deploy = instead(commands, {"make install": INSTALL}).strip().rpartition("\n")
+    site.sh(init)
+    site.hurry()
+    site.manager.edit("bridge.yaml", "at_rest: 30s", "at_rest: 1s")
+    site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
+    site.sh(deploy)
+    configuration = site.manager.file("bridge.yaml")
+    configuration.write_text(INCLUDE + configuration.read_text())
+
+
+def adopt(site):
+    """Follow that step; `set -e` would miss a failure in front of its ``&&``."""
+    return site.sh(instead(script_of(PAGE, ADOPT), {" && ": "\n"}))
 
 
 class HandRotated:
@@ -70,21 +83,21 @@ class HandRotated:
         used = {name for each in self.services for name in self.swarm.references(each).values()}
         return all("vault-bridge.adopted" in self.swarm.secret(n)["Spec"]["Labels"] for n in used)
 
-    def move_in(self, run):
-        """Type the page's commands with ``run``, which returns their output."""
+    def move_in(self, site):
+        """Follow the page, from the installed bridge to a confirmed rotation."""
         before, owners = self.state(), self.owners()
-        *adoption, write, wait = commands = page_commands()
-        assert len(commands) <= 10
-        output = "".join(map(run, adoption))
+        output = site.follow(PAGE, CONVERT, COPY) + adopt(site)
         assert self.canary not in output
-        assert "LEFT" not in output
+        assert "not copied" not in output
         eventually(self.is_adopted)
-        status = run("vault-bridge sync || true")
+        status = site.sh("vault-bridge sync || true")
         assert "keeps the hand-made db_password_v1" in status
         assert "vault-bridge resume db_password" in status
         assert self.state() == before
 
-        assert "v1 may be revoked" in run(f"new=rotated\n{write}\n{wait}")
+        rotate = instead(script_of(PAGE, ROTATE), {"api_key": "db_password"})
+        freed = "db_password_v2 (version 1 in Vault) and db_password_v1 may be revoked"
+        assert freed in site.sh(f"new=rotated\n{rotate}")
         for service in self.services[:2]:
             assert self.swarm.read(service, "db_password") == ["rotated"]
         assert self.owners() == owners
