@@ -87,7 +87,8 @@ def evidence(
     records of the configuration's instance, and always verifies their whole chain: its end against
     the swarm, and its signatures with Vault. Exits with 3 if a record was changed or is missing,
     if input was not understood, or if it has no record. Otherwise exits with 4 if the end or a
-    signature could not be verified; `--offline` leaves those checks out.
+    signature could not be verified; `--offline` leaves those checks out. It also exits with 4 if
+    the chain's end was lost with the state config, unless the period leaves that time out.
     """
     from bridge.evidence.reader import RecordFilter
     from bridge.evidence.report import Report
@@ -98,7 +99,7 @@ def evidence(
     verdict, notes = _verify(
         configuration, files, public_key=public_key, partial=partial, offline=offline
     )
-    verdict = _mask_messages(verdict)
+    verdict = _mask_messages(verdict).for_period(since, until)
     record_filter = RecordFilter(secret, service, since, until)
     _require_known_names(record_filter, verdict.records, configuration)
     if not verdict.records:
@@ -165,7 +166,7 @@ def _require_signature(verdict: Verdict, public_key: str) -> Verdict:
     """Fail a log without any signature: whoever rewrites the chain can leave them out."""
     from bridge.evidence.chain import Fault
 
-    if verdict.signed or verdict.faults or verdict.unverified:
+    if verdict.signed or verdict.faults or verdict.lacks_a_check:
         return verdict
     message = "it has signed no record: the log was rewritten, or is not signed yet"
     return replace(verdict, faults=(Fault(public_key, message),))
@@ -227,7 +228,8 @@ def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bo
     for gap in verdict.unverified:
         say(f"Not verified: {encode.line(gap)}", err=True)
     if not (verdict.faults or verdict.unverified):
-        say(f"Whole: {len(verdict.records)} records.", err=True)
+        extent = "the period's" if verdict.losses else len(verdict.records)
+        say(f"Whole: {extent} records.", err=True)
 
 
 def _print_records(records: Sequence[Record]) -> None:
@@ -407,13 +409,13 @@ def _signature_notes(verdict: Verdict, verifier: str) -> list[str]:
     """Return a note on how much of the chain is signed; none without a verifier."""
     if not verifier:
         return []
-    if verdict.unverified and not verdict.signed:
+    if verdict.lacks_a_check and not verdict.signed:
         return []
     if not verdict.signed:
         return [f"no record has a signature that is valid by {verifier}"]
     note = f"the records up to {verdict.signed} are signed, verified by {verifier}"
     has_unsigned = bool(verdict.records) and verdict.records[-1]["seq"] > verdict.signed
-    is_plain = has_unsigned and not verdict.unverified  # else they may have such a signature
+    is_plain = has_unsigned and not verdict.lacks_a_check  # else they may have such a signature
     return [f"{note}; those after it are not signed yet" if is_plain else note]
 
 

@@ -2,6 +2,10 @@
 
 Each action's record is linked to the chain and written to the log and the file before the next
 action begins. The head is written to the state config once in each cycle that has actions.
+
+A leader knows the chain's end for as long as it leads, and stores it again if the swarm loses it. A
+new leader that finds the head lost or out of date cannot know whether others have written more. It
+goes on from the last record that it has, and says so in its ``leads``.
 """
 
 from __future__ import annotations
@@ -18,6 +22,7 @@ from bridge.evidence.append_only import AppendOnly
 from bridge.evidence.chain import SIGNED, Record, canonical, hash_of, head_after, linked
 from bridge.evidence.drift import DriftRecorder
 from bridge.evidence.ends import stuck_leases
+from bridge.evidence.forks import STATE_LOST, spans_cycles, time_of
 from bridge.evidence.records import Author, Body, acts_of, asked, failed_revocation
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.conditions import Hold
@@ -27,6 +32,8 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import AUDIT, AuditHead
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 
 MOST_PENDING = 10_000
 """Most records that wait for a full disk; beyond that, the oldest are only in the log."""
@@ -43,6 +50,8 @@ SIGN_RETRY = 60.0
 
 The cycle waits for the answer, for up to 10 s if Vault hangs.
 """
+
+_END_IS_LOST = "the state config was lost or is out of date, so the chain's end is not known"
 
 
 class Signer(Protocol):
@@ -109,6 +118,7 @@ class Auditor:
             self._unwritten.instance, self._unwritten.head = author.instance, None
             self._unwritten.offered.clear()
         self._introduced = self._held = False
+        self._end_is_lost = False
         self._world: World | None = None
         self._unsigned_since: float | None = None
         self._signing_failed = ""
@@ -153,10 +163,12 @@ class Auditor:
         if self._settings is None:
             return
         if self._head is None:
-            self._resume(world.swarm.audit)
+            self._resume(world.swarm)
         self._flush()
         for body in self._bodies_since(former, world):
             self._record(body)
+        if self._end_is_lost:
+            self._introduce()  # even if idle: the head that this cycle stores would hide the loss
 
     def tell(self, outcome: Outcome) -> None:
         """Record an action's outcome, before the next action begins."""
@@ -174,7 +186,9 @@ class Auditor:
             return
         self._sign()
         head = replace(self._head, trouble=self._unwritten.trouble, holds=bool(self.blocked))
-        if head == self._written or not self._world.swarm.has_state:
+        stored = self._world.swarm.audit or AuditHead()
+        is_stored = head == self._written and moment(stored.at) >= moment(head.at)
+        if is_stored or not self._world.swarm.has_state:
             return
         if not head.seq and not head.trouble:
             return
@@ -186,11 +200,13 @@ class Auditor:
         self._written = head
 
     def _lift_hold(self) -> None:
-        """Lift the hold for unwritable evidence once the configuration has no evidence any more."""
+        """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
         head = self._world.swarm.audit if self._world else None
-        if head is not None and head.trouble:
+        if head is not None and (head.trouble or head.lost):
             with suppress(BridgeError):
-                self._write_head({AUDIT: replace(head, trouble="", holds=False).write()})
+                self._write_head(
+                    {AUDIT: replace(head, trouble="", holds=False, lost=False).write()}
+                )
 
     # --- the chain -------------------------------------------------------------------------------
 
@@ -207,19 +223,22 @@ class Auditor:
                 self._stuck_ids.add(version.id)
                 self._record(failed_revocation(self._author, version, message, self._clock()))
 
-    def _resume(self, head: AuditHead | None) -> None:
+    def _resume(self, swarm: SwarmView) -> None:
         """Continue the chain from the head in the swarm, or from the file if that is ahead."""
-        self._written = head
-        swarm_head = head or AuditHead()
+        self._written = swarm.audit
+        swarm_head = swarm.audit or AuditHead()
         own_head = self._unwritten.head
+        self._end_is_lost = swarm_head.lost or swarm.has_lost_state(self._author.instance)
         # If the swarm's head is one of ours, no other bridge has recorded anything since, and our
-        # records after it still count. Otherwise the swarm's head wins.
-        if own_head is None or swarm_head.hash not in self._unwritten.offered:
+        # records after it still count. Otherwise the swarm's head wins, unless it is lost.
+        keeps_own = self._end_is_lost or swarm_head.hash in self._unwritten.offered
+        if own_head is None or not keeps_own:
             own_head = swarm_head
         self._unwritten.offered.append(swarm_head.hash)
-        self._head = replace(own_head, trouble="", holds=False)
+        self._head = replace(own_head, trouble="", holds=False, lost=False)
         if self._file:
             tail = self._file.tail()
+            self._end_is_lost |= _is_outdated(swarm_head, tail, self._author.instance)
             if tail or not self._file.has_unreadable_rotation:
                 self._compare_with_file(tail, self._head, waited=bool(swarm_head.trouble))
         self._unwritten.head = self._head
@@ -244,7 +263,9 @@ class Auditor:
             intact = hash_of(last) == last["hash"] and last.get("instance") == self._author.instance
         except (KeyError, ValueError, TypeError):
             return
-        if intact and seq > head.seq and not _ends_on_branch(tail, head):
+        if intact and self._end_is_lost and time_of(last) >= moment(head.at):
+            self._head = head_after(last, replace(head, signed=0))  # the latest record that it has
+        elif intact and seq > head.seq and not _ends_on_branch(tail, head):
             self._head = head_after(last, head)  # the bridge was killed before writing the head
         elif seq < head.seq and ours:
             self._log_gap(seq, waited=waited)
@@ -266,7 +287,8 @@ class Auditor:
         """Begin this bridge's part of the chain, before its first record."""
         if not self._introduced:
             self._introduced = True
-            self._record(self._author.body(self._clock(), str(Event.LEADS)))
+            loss = {STATE_LOST: True, "message": _END_IS_LOST} if self._end_is_lost else {}
+            self._record(self._author.body(self._clock(), str(Event.LEADS), **loss))
 
     def _record(self, body: Body) -> None:
         self._introduce()
@@ -343,6 +365,29 @@ class Auditor:
         self._unsigned_since = None
 
 
+def _is_outdated(head: AuditHead, tail: Sequence[Record], instance: str) -> bool:
+    """Return whether a file shows that the swarm once had a later head, as before a restore.
+
+    Args:
+        tail: The records at the end of the file, the last one first.
+    """
+    later: list[Record] = []
+    for record in tail:
+        if record.get("instance") != instance:
+            continue
+        seq = record.get("seq")
+        if not isinstance(seq, int) or seq <= head.seq or time_of(record) < moment(head.at):
+            break
+        later.append(record)
+    numbers = {record["seq"] for record in later}
+    # The other bridge that wrote the missing numbers has passed them on through the swarm.
+    skips_numbers = bool(numbers) and len(numbers) < max(numbers) - head.seq
+    # If the file does not reach back to the head, it may only have been rotated since.
+    if skips_numbers and (len(later) < len(tail) or later[-1].get("act") == Event.LEADS):
+        return True
+    return spans_cycles(reversed(later))
+
+
 def _ends_on_branch(tail: Sequence[Record], head: AuditHead) -> bool:
     """Return whether a file ends on a dead branch, from which no other bridge continued.
 
@@ -357,7 +402,7 @@ def _ends_on_branch(tail: Sequence[Record], head: AuditHead) -> bool:
             expected_hash = record.get("previous")
             if record.get("seq") == head.seq + 1:
                 return bool(expected_hash != head.hash)
-    return False
+    return time_of(tail[0]) < moment(head.at)  # after a loss, older records may have higher numbers
 
 
 def held_back(plan: Plan, message: str, now: float) -> Plan:

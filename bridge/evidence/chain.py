@@ -7,7 +7,7 @@ log pipeline may write the fields in any order.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any
@@ -15,7 +15,7 @@ from typing import Any
 import rfc8785
 
 from bridge.errors import BridgeError, Exit
-from bridge.model.reporting.events import Event
+from bridge.evidence.forks import LostEnd, Placed, in_written_order, lost_ends, parted
 from bridge.model.stored.audit_head import START, AuditHead
 
 Record = Mapping[str, Any]
@@ -121,12 +121,13 @@ class Verdict:
     """The result of a verification.
 
     Attributes:
-        records: All records in their order, once each.
+        records: All records in the order in which they were written, once each.
         faults: The signs of tampering, in the order of the records; empty if the chain is intact.
         notes: Harmless findings that are worth knowing.
         signed: Number of the last record that a verified signature covers; 0 if there is none.
         unverified: The checks that could not be made, each with its cause. They are no sign of
             tampering, but the evidence is not known to be whole.
+        losses: The times at which the chain's end was lost. Their messages are in ``unverified``.
     """
 
     records: tuple[Record, ...]
@@ -134,6 +135,21 @@ class Verdict:
     notes: tuple[str, ...] = ()
     signed: int = 0
     unverified: tuple[str, ...] = ()
+    losses: tuple[LostEnd, ...] = ()
+
+    @property
+    def lacks_a_check(self) -> bool:
+        """Whether anything is unverified for another cause than a lost end."""
+        return not {loss.message for loss in self.losses}.issuperset(self.unverified)
+
+    def for_period(self, since: float | None, until: float | None) -> Verdict:
+        """Return the verdict with each loss outside a period as a note. Faults always count."""
+        outside = [loss.message for loss in self.losses if not loss.touches(since, until)]
+        return replace(
+            self,
+            unverified=tuple(gap for gap in self.unverified if gap not in outside),
+            notes=(*self.notes, *(f"outside the period: {message}" for message in outside)),
+        )
 
 
 @dataclass(slots=True)
@@ -176,11 +192,12 @@ def verify(
 
     1. Each record's hash matches its content. Otherwise it was changed.
     2. Numbers go up by one, starting at 1. Otherwise records are missing or were inserted. Records
-       that a killed bridge left before it wrote the head form a branch; see ``parted``.
+       that the next leader did not know form a branch; see ``forks``.
     3. Each contains the hash of the record before it. Otherwise one of the two was replaced.
     4. The last one is the head in the swarm. Otherwise the end was cut off, or the file is old.
     5. Vault made the signatures. Otherwise somebody rewrote the chain.
     6. There is a record, and no line that was not understood can hide one.
+    7. The swarm never lost the head. Otherwise the time before that is unverified.
 
     Args:
         lines: The lines of all files; a record that appears several times counts once.
@@ -193,28 +210,30 @@ def verify(
     lines = list(lines)
     placed = _sorted_records(lines, findings)
     _judge_unread(lines, placed[-1][1]["seq"] if placed else 0, head, findings)
-    chain, branches = parted(placed, head, findings.is_intact)
+    chain, branches = parted(placed, head, findings.is_intact, partial=partial)
     before: Record | None = None
     for location, record in chain:
         _check_link(location, record, before, findings, partial=partial)
         before = record
-    for location, record in branches:
+    _check_branches(branches, check, key, findings)
+    losses, killed = lost_ends(chain, branches, head)
+    for location, record in killed:
         findings.notes.append(
             f"{location}: record {record['seq']} is beside the chain: the bridge on"
-            f" {record.get('bridge', '?')} exited before it told the swarm of it, and another one"
-            " went on; nothing vouches for it"
+            f" {record.get('bridge', '?')} wrote it, and the next leader did not know of it, as"
+            " after a crash; nothing vouches for it"
         )
     _check_head(chain, head, findings)
     if not placed and not findings.faults:
         findings.fault("the input", "it has no record, so nothing was verified")
     signed = _check_signatures(chain, check, key, findings)
-    records = tuple(record for _, record in placed)
     return Verdict(
-        records=records,
+        records=in_written_order(placed),
         faults=tuple(findings.faults),
         notes=tuple(findings.notes),
         signed=signed,
-        unverified=tuple(findings.unverified),
+        unverified=(*findings.unverified, *(loss.message for loss in losses)),
+        losses=tuple(losses),
     )
 
 
@@ -271,13 +290,27 @@ def is_intact(record: Record) -> bool:
         return False
 
 
+_CHANGED = "record {} was changed: its hash is not that of its content"
+
+
+def _check_branches(
+    branches: Sequence[Placed], check: Check | None, key: str | None, findings: _Findings
+) -> None:
+    """Check the hashes and signatures beside the chain; ``parted`` has checked the links."""
+    for location, record in branches:
+        if not findings.is_intact(record):
+            findings.fault(location, _CHANGED.format(record["seq"]))
+    if check:
+        _check_signatures(branches, check, key, findings)
+
+
 def _check_link(
     location: str, record: Record, before: Record | None, findings: _Findings, *, partial: bool
 ) -> None:
     """Check a record's hash, and its link to the record before it."""
     seq = record["seq"]
     if not findings.is_intact(record):
-        findings.fault(location, f"record {seq} was changed: its hash is not that of its content")
+        findings.fault(location, _CHANGED.format(seq))
         return
     last = before["seq"] if before else 0
     if before is None and partial:
@@ -372,88 +405,3 @@ def _signature_problem(record: Record, check: Check, key: str | None) -> str:
             hint="give the public keys of both with `--public-key`",
         )
     return problem
-
-
-Placed = tuple[str, Mapping[str, Any]]
-"""File and line of a record, and the record."""
-
-_MOST_TIPS = 20
-"""Most tips that are tried as the end of the chain."""
-
-
-def parted(
-    placed: Sequence[Placed],
-    head: AuditHead | None,
-    is_intact: Callable[[Mapping[str, Any]], bool],
-) -> tuple[Sequence[Placed], Sequence[Placed]]:
-    """Separate the records of the chain from those on dead branches.
-
-    If a bridge is killed after writing a record but before writing the head, the swarm does not
-    know that record. The next bridge continues from the head, unless it has the same file. Two
-    records then have the same number, although nobody has tampered with them. An inserted record
-    looks different: the next bridge begins its part of the chain with ``leads``, whereas an
-    inserted record shares its number with some other act.
-
-    Nothing proves the records of a branch, as with records newer than the head, so ``verify`` only
-    notes them.
-
-    Args:
-        placed: Records in the order of their numbers.
-        head: The head in the swarm; None if it is not known.
-
-    Returns:
-        All records and no branches, if no number appears twice, or if branches do not explain it.
-    """
-    if len({record["seq"] for _, record in placed}) == len(placed):
-        return placed, ()
-    by_hash = {str(record.get("hash")): record for _, record in placed if is_intact(record)}
-    for chain in _chains(by_hash, head):
-        branches = [entry for entry in placed if not _is_in(entry, chain)]
-        if _are_explained([record for _, record in branches], chain, by_hash):
-            return [entry for entry in placed if _is_in(entry, chain)], branches
-    return placed, ()
-
-
-def _is_in(entry: Placed, chain: Collection[str]) -> bool:
-    return str(entry[1].get("hash")) in chain
-
-
-def _chains(
-    by_hash: Mapping[str, Mapping[str, Any]], head: AuditHead | None
-) -> Iterator[Collection[str]]:
-    """Yield the possible chains as hashes, the one with the highest number first."""
-    followed = {record.get("previous") for record in by_hash.values()}
-    tips = [record_hash for record_hash in by_hash if record_hash not in followed]
-    head_hash = head.hash if head and head.hash in by_hash else ""
-    for tip in reversed(tips[-_MOST_TIPS:]):
-        chain = _chain_to(tip, by_hash)
-        if not head_hash or head_hash in chain:
-            yield chain
-
-
-def _chain_to(tip: str, by_hash: Mapping[str, Mapping[str, Any]]) -> set[str]:
-    """Return the hashes of a record and of all known records before it."""
-    hashes, record_hash = set[str](), tip
-    while record_hash in by_hash:
-        hashes.add(record_hash)
-        record_hash = str(by_hash[record_hash].get("previous"))
-    return hashes
-
-
-def _are_explained(
-    branches: Sequence[Mapping[str, Any]],
-    chain: Collection[str],
-    by_hash: Mapping[str, Mapping[str, Any]],
-) -> bool:
-    """Return whether each branch record follows another one, or is the sibling of a `leads`."""
-    starts = {
-        (by_hash[record_hash].get("previous"), by_hash[record_hash]["seq"])
-        for record_hash in chain
-        if by_hash[record_hash].get("act") == Event.LEADS
-    }
-    reached = {(record.get("hash"), record["seq"] + 1) for record in branches}
-    return all(
-        record.get("hash") in by_hash
-        and (record.get("previous"), record["seq"]) in starts | reached
-        for record in branches
-    )

@@ -158,6 +158,8 @@ def _page(report: Report) -> Iterator[str]:
         yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
     elif verdict.unverified:
         yield f"**Not verified.** The {len(verdict.records)} records show no fault, but:"
+    elif verdict.losses:
+        yield "Yes, in this period. Versions and ages that date from outside it may lack records."
     else:
         yield f"Yes: {len(verdict.records)} records follow one another without a gap."
     yield ""

@@ -231,7 +231,9 @@ class Lease:
         if config is not None and holder and not self._is_free(config, holder):
             self._sent_at, self.other = None, holder
             return False
-        if holder is None or not self.is_held_by(holder):
+        # A clean-up has removed our lease. Any bridge that had led since would have left a new one.
+        is_only_removed = config is None and self.is_ours()
+        if not is_only_removed and (holder is None or not self.is_held_by(holder)):
             self.takeovers += 1  # before the write, which may land without an answer
         holding = replace(self._me, at=timestamp(time.time()), watch_period=self.watch_period)
         labels = self._labels() | {HOLDER: holding.write()}

@@ -37,6 +37,7 @@ from bridge.model.advice.spelling import Spelling
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.leadership import Holder
+from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.stored.requests import (
     APPROVED,
     WISH,
@@ -65,6 +66,9 @@ from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 
 BY_SYNC = "`vault-bridge sync` carries it out"
+
+_LOST_HEAD = {AUDIT: AuditHead(lost=True).write()}
+"""Keeps the next leader from taking a recreated state config for that of a new installation."""
 
 _PAUSED_AFTER_LOSS = (
     "The state config was gone, and with it what was paused. So all secrets are paused until"
@@ -162,6 +166,8 @@ class Operator:
         resumed_by = Pause(request.at, request.why, self._by).write()
         put = {resumed_label(n): resumed_by for n in effect.pauses}
         put |= {f"{WISH}{n}": joined(request, view.wishes.get(n)).write() for n in effect.released}
+        if view.has_lost_state(self._desired.instance):
+            put |= _LOST_HEAD
         self._write(put, [*map(pause_label, effect.pauses), *self._outdated_resume_labels(view)])
         return self._reply(*effect.said) if effect.released else "\n".join(effect.said)
 
@@ -596,7 +602,7 @@ class Operator:
             return ()
         # It is dated before the request, since only a later rollback overrides a pause.
         pause = Pause(timestamp(view.as_of), "the state config was lost", self._by)
-        self._write({pause_label(""): pause.write()} | put, drop)
+        self._write({pause_label(""): pause.write()} | _LOST_HEAD | put, drop)
         return (_PAUSED_AFTER_LOSS.format(resume=self._spelling.command("resume")),)
 
     def _reply(self, *lines: str) -> str:

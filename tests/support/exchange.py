@@ -43,6 +43,26 @@ class ExchangeableSwarm(PrivateSwarm):
         eventually(lambda: dockerd not in _children(init))
         eventually(self._manages)
 
+    def back_up(self) -> None:
+        """Copy the swarm's folder while the engine is stopped."""
+        self._restart_after("cp -a swarm swarm.backup")
+
+    def restore(self) -> None:
+        """Put the backup in place, and force a new cluster from it."""
+        self._restart_after("rm -r swarm && cp -a swarm.backup swarm")
+        addresses = {"AdvertiseAddr": self.ADDRESS, "ListenAddr": f"{self.ADDRESS}:2377"}
+        self.call("POST", "/swarm/init", {**addresses, "ForceNewCluster": True})
+        eventually(self._manages)
+
+    def _restart_after(self, command: str) -> None:
+        """Restart the engine, and run a command in its data folder while it is stopped."""
+        file = self.folder / "dockerd"
+        script = file.read_text()
+        root = shlex.quote(str(self.folder / "data" / "root"))
+        file.write_text(script.replace("\n", f"\n(cd {root} && {command})\n", 1))
+        self.restart()
+        file.write_text(script)
+
     def _manages(self) -> bool:
         self.api.close()
         try:

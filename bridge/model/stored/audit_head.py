@@ -30,6 +30,8 @@ class AuditHead:
         signed: The number of the last record that a signature covers; 0 for none.
         trouble: The error that prevents writing records; empty if there is none.
         holds: Whether that error holds all changes (``audit.on_failure: hold``).
+        lost: Whether a command has created the state config again, and no leader has stored a
+            head since. There may then be records, although ``seq`` is 0.
     """
 
     seq: int = 0
@@ -39,11 +41,17 @@ class AuditHead:
     signed: int = 0
     trouble: str = ""
     holds: bool = False
+    lost: bool = False
 
     def write(self) -> str:
         """Return the label's value."""
         raw = {"seq": self.seq, "hash": self.hash, "at": self.at, "bridge": self.bridge}
-        optional = {"signed": self.signed, "trouble": self.trouble, "holds": self.holds}
+        optional = {
+            "signed": self.signed,
+            "trouble": self.trouble,
+            "holds": self.holds,
+            "lost": self.lost,
+        }
         return json.dumps(raw | {key: value for key, value in optional.items() if value})
 
     @classmethod
@@ -59,6 +67,7 @@ class AuditHead:
                 signed=int(raw.get("signed", 0)),
                 trouble=str(raw.get("trouble", "")),
                 holds=bool(raw.get("holds")),
+                lost=bool(raw.get("lost")),
             )
         except NOT_UNDERSTOOD:
             return None

@@ -1,0 +1,279 @@
+"""Explains a chain that forks, because a bridge did not know the last record. Pure.
+
+Each bridge begins its part with ``leads``, after the last record that it knows. If there were later
+ones, they are left on a branch, and their numbers are used again. There are two causes:
+
+- A bridge was killed before it wrote the head. The branch then has the records of one cycle.
+- The swarm lost the head, or was restored with an old one. The branch can then have any length, and
+  nothing shows whether it was given to its end, or at all. That is a ``LostEnd``.
+
+An inserted record looks different: the record whose number it shares is no ``leads``.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from math import inf
+from typing import Any
+
+from bridge.model.reporting.events import Event
+from bridge.model.stored.audit_head import AuditHead
+from bridge.model.swarm.view import grouped
+from bridge.model.text.times import moment
+
+Record = Mapping[str, Any]
+
+Placed = tuple[str, Record]
+"""File and line of a record, and the record."""
+
+STATE_LOST = "state_lost"
+"""The field that marks the ``leads`` of a bridge that could not know the last record."""
+
+_MOST_TIPS = 20
+"""Most tips that are tried as the end of the chain."""
+
+_FINISHED_BY: Mapping[str, str] = {
+    Event.MIRRORED: Event.GOOD,
+    Event.MINTED: Event.GOOD,
+    Event.ROLLING: Event.CONVERGED,
+    Event.ROLLING_BACK: Event.CONVERGED,
+}
+"""For an act, the one that only a later cycle can record."""
+
+
+@dataclass(frozen=True, slots=True)
+class LostEnd:
+    """A time whose records are not known to be complete, in seconds since the epoch."""
+
+    begin: float
+    end: float
+    message: str
+
+    def touches(self, since: float | None, until: float | None) -> bool:
+        """Return whether it overlaps a period; None leaves that side open."""
+        return (since is None or since <= self.end) and (until is None or self.begin < until)
+
+
+def spans_cycles(records: Iterable[Record]) -> bool:
+    """Return whether one leader is known to have written these records in several cycles.
+
+    It writes the head after each cycle, so a kill does not explain why the swarm lacks them.
+    """
+    awaited = set[tuple[str, ...]]()
+    for record in records:
+        act = str(record.get("act"))
+        subject = [str(record.get(key)) for key in ("secret", "version", "service")]
+        if (act, *subject) in awaited:
+            return True
+        if act == Event.LEADS:
+            awaited.clear()
+        elif act in _FINISHED_BY and "version" in record:
+            awaited.add((_FINISHED_BY[act], *subject))
+    return False
+
+
+def time_of(record: Record) -> float:
+    """Return a record's time in seconds since the epoch; 0 if it has none."""
+    return moment(str(record.get("at", "")))
+
+
+def _leads(record: Record) -> bool:
+    return record.get("act") == Event.LEADS
+
+
+def _reports_loss(record: Record) -> bool:
+    return _leads(record) and bool(record.get(STATE_LOST))
+
+
+def _key(record: Record) -> tuple[str, int]:
+    return str(record.get("hash")), record["seq"]
+
+
+def _previous_key(record: Record) -> tuple[str, int]:
+    return str(record.get("previous")), record["seq"] - 1
+
+
+def _may_fork(placed: Sequence[Placed]) -> bool:
+    repeats_a_number = len({record["seq"] for _, record in placed}) < len(placed)
+    return repeats_a_number or any(_reports_loss(record) for _, record in placed)
+
+
+def in_written_order(placed: Sequence[Placed]) -> tuple[Record, ...]:
+    """Reorder records that are sorted by number: by their links, and between branches by time."""
+    records = [record for _, record in placed]
+    if not _may_fork(placed):
+        return tuple(records)
+    # Within one second, a bridge that takes over comes after the records of the former leader.
+    followers = grouped(
+        (_previous_key(record), (time_of(record), _leads(record), position))
+        for position, record in enumerate(records)
+    )
+    absent = followers.keys() - map(_key, records)
+    ready = sorted(entry for key in absent for entry in followers.pop(key))
+    ordered = []
+    while ready:
+        *_, position = heapq.heappop(ready)
+        ordered.append(records[position])
+        for entry in followers.pop(_key(records[position]), ()):
+            heapq.heappush(ready, entry)
+    return tuple(ordered)
+
+
+def parted(
+    placed: Sequence[Placed],
+    head: AuditHead | None,
+    is_intact: Callable[[Record], bool],
+    *,
+    partial: bool = False,
+) -> tuple[Sequence[Placed], Sequence[Placed]]:
+    """Separate the records of the chain from those on branches.
+
+    Args:
+        placed: Records in the order of their numbers.
+        head: The head in the swarm; None if it is not known.
+        partial: Whether the oldest records may be missing, and with them a branch's beginning.
+
+    Returns:
+        All records and no branches, if there is no fork, or if no change of leader explains one.
+    """
+    if not _may_fork(placed):
+        return placed, ()
+    followers = Counter(_previous_key(record) for _, record in placed if not _leads(record))
+    if any(count > 1 for count in followers.values()):
+        return placed, ()  # a leader writes only one record after each of its own
+    for keys in _chains(placed, head, is_intact):
+        chain = [entry for entry in placed if _key(entry[1]) in keys]
+        beside = [entry for entry in placed if _key(entry[1]) not in keys]
+        branches = _branches(beside)
+        unexplained = [branch for branch in branches if not _successor(branch, chain)]
+        if partial and len(unexplained) == 1 and _successor_of_oldest(unexplained[0], chain):
+            unexplained = []
+        if not unexplained:
+            return chain, beside
+    return placed, ()
+
+
+def _chains(
+    placed: Sequence[Placed], head: AuditHead | None, is_intact: Callable[[Record], bool]
+) -> Iterator[set[tuple[str, int]]]:
+    """Yield the possible chains as keys, the one with the latest record first."""
+    by_key = {_key(record): record for _, record in placed}
+    by_key |= {_key(record): record for _, record in placed if is_intact(record)}
+    followed = set(map(_previous_key, by_key.values()))
+    tips = sorted((record for key, record in by_key.items() if key not in followed), key=time_of)
+    head_key = (head.hash, head.seq) if head else None
+    for tip in reversed(tips[-_MOST_TIPS:]):
+        chain = set()
+        key = _key(tip)
+        while key in by_key:
+            chain.add(key)
+            key = _previous_key(by_key[key])
+        if head_key in chain or head_key not in by_key:
+            yield chain
+
+
+def _branches(beside: Iterable[Placed]) -> list[list[Placed]]:
+    """Group records, which are in the order of their numbers, by the first one that they follow."""
+    branches: list[list[Placed]] = []
+    branch_of: dict[tuple[str, int], list[Placed]] = {}
+    for location, record in beside:
+        branch = branch_of.get(_previous_key(record), [])
+        if not branch:
+            branches.append(branch)
+        branch.append((location, record))
+        branch_of[_key(record)] = branch
+    return branches
+
+
+def _successor(branch: Sequence[Placed], chain: Sequence[Placed]) -> Record | None:
+    """Return the ``leads`` with which the chain went on without a branch; None if there is none."""
+    _, first = branch[0]
+    position = first["seq"] - chain[0][1]["seq"]
+    if not 0 <= position < len(chain):
+        return None
+    _, sibling = chain[position]
+    if _previous_key(sibling) != _previous_key(first):
+        return None
+    after_fork = islice(chain, position, None)
+    if _leads(sibling):
+        return _reviver(branch, after_fork) or sibling
+    return _reviver(branch, after_fork) if _leads(first) else None
+
+
+def _reviver(branch: Sequence[Placed], after_fork: Iterable[Placed]) -> Record | None:
+    """Return the chain's first ``leads`` after a branch's, if that was the chain until a loss.
+
+    After a loss, a bridge goes on from its own last records, even if they were beside the chain.
+    """
+    began = next((time_of(record) for _, record in branch if _leads(record)), None)
+    if began is None:
+        return None
+    meanwhile: list[Record] = []
+    for _, record in after_fork:
+        if time_of(record) < began:
+            continue
+        if _leads(record):
+            is_loss = _reports_loss(record) or spans_cycles(other for _, other in branch)
+            # A leader whose lease was removed goes on for seconds, but not for a whole rollout.
+            return record if is_loss and not spans_cycles(meanwhile) else None
+        meanwhile.append(record)
+    return None
+
+
+def _successor_of_oldest(branch: Sequence[Placed], chain: Sequence[Placed]) -> Record | None:
+    """Return the chain's first record, if it reports a loss and the branch began before it."""
+    _, first = chain[0]
+    return first if _reports_loss(first) and time_of(branch[0][1]) < time_of(first) else None
+
+
+def lost_ends(
+    chain: Sequence[Placed], beside: Sequence[Placed], head: AuditHead | None
+) -> tuple[list[LostEnd], list[Placed]]:
+    """Return the losses in a result of ``parted``, and the branch records that a kill explains."""
+    by_key = {_key(record): record for _, record in (*chain, *beside)}
+    left_by: dict[tuple[str, int], list[Record]] = {
+        key: [] for key, record in by_key.items() if _reports_loss(record)
+    }
+    killed: list[Placed] = []
+    for branch in _branches(beside):
+        records = [record for _, record in branch]
+        successor = _successor(branch, chain) or _successor_of_oldest(branch, chain)
+        # A bridge need not notice an old head, and releases up to 0.7.0 recorded no loss.
+        if successor and (_reports_loss(successor) or spans_cycles(records)):
+            left_by.setdefault(_key(successor), []).extend(records)
+        else:
+            killed += branch
+    losses = [
+        _lost_end(by_key[key], by_key.get(_previous_key(by_key[key])), left)
+        for key, left in left_by.items()
+    ]
+    if head and head.seq and spans_cycles(r for _, r in chain if r["seq"] > head.seq):
+        message = (
+            f"the swarm knows of no record after {head.seq} of {head.at}, although rollouts"
+            " followed, as after a restore of the swarm. Nothing proves that the later records are"
+            " complete. Let a bridge run, and try again"
+        )
+        losses.append(LostEnd(moment(head.at), inf, message))
+    return sorted(losses, key=lambda loss: loss.end), killed
+
+
+def _lost_end(successor: Record, before: Record | None, left: Sequence[Record]) -> LostEnd:
+    """Describe a loss by the ``leads`` after it, the record that this follows, and the branch."""
+    around = sorted([before or {}, *left, successor], key=time_of)
+    first, last = around[0], around[-1]
+    since = f"from {first['at']}" if "at" in first else "up"
+    message = (
+        f"at {successor.get('at')} the bridge on {successor.get('bridge', '?')} went on with record"
+        f" {successor['seq']} without knowing the chain's end, as the state config was lost or out"
+        f" of date. Nothing proves that the records {since} to {last.get('at')} are complete."
+    )
+    if left:
+        message += f" {len(left)} of them are beside the chain, and count in the figures."
+    else:
+        message += " If another bridge led then, name its file too."
+    message += " With --since, a later period can be whole"
+    return LostEnd(time_of(first), time_of(last), message)
