@@ -79,7 +79,7 @@ def false_report(
 ) -> Iterator[Violation]:
     """Yield what the record contradicts in the output of ``evidence --report``."""
     rows, now = rows_of(page, prefix), record.uses[-1].at
-    if "- Evidence: whole." not in page:
+    if "- Evidence: whole." not in page and not _lacks_only_lost_ends(record, page):
         yield Violation(JUDGEMENT, (), now, "the evidence is not called whole")
     # Every secret begins with version 1, which replaces nothing.
     rotations = sum(row.version > 1 and not row.outcome.startswith("unchanged") for row in rows)
@@ -92,6 +92,17 @@ def false_report(
         if survivor and survivor.secret == secret:
             messages += _against_survivor(survivor, own, page)
         yield from (Violation(JUDGEMENT, (secret,), now, message) for message in messages)
+
+
+def _lacks_only_lost_ends(record: Record, page: str) -> bool:
+    """Return whether a report has no fault, and doubts only losses of the state that happened."""
+    gaps = re.findall(r"^- \*\*Not verified:\*\* (.*)", page, re.MULTILINE)
+    losses = [(loss.start, loss.end + judge.AFTER_OUTAGE) for loss in record.state_losses]
+    for gap in gaps:
+        match = re.match(rf"at ({_TIME}) .* the state config was lost", gap)
+        if not match or not _covers(losses, _moment(match[1])):
+            return False
+    return bool(gaps) and "- Evidence: **not verified**" in page
 
 
 def _logins(record: Record) -> dict[str, dict[int, list[float]]]:

@@ -140,6 +140,7 @@ class Saboteur:
     def _remove_configs(self, _: Fault) -> Phases:
         """Rollouts are held until the operator follows the advice of ``status``."""
         with self._outage():
+            self._record.state_losses.append(self._record.outages[-1])
             yield self._remove_unused("configs")
             self._scene.command("resume")
 

@@ -95,6 +95,7 @@ class Record:
         outdated: The credentials that were in use when a rotation was requested.
         finished_runs: The ids of the tasks that ran to their end, and exited with 0.
         stopped_runs: When a task was stopped before the end of its run, by its id.
+        state_losses: The outages in which the state config was gone.
         steps: The time and description of all that the schedule did.
     """
 
@@ -104,6 +105,7 @@ class Record:
     claims: list[Claim] = field(default_factory=list)
     kills: dict[str, Kill] = field(default_factory=dict)
     outages: list[Outage] = field(default_factory=list)
+    state_losses: list[Outage] = field(default_factory=list)
     written: dict[str, dict[int, tuple[float, str]]] = field(default_factory=dict)
     outdated: set[str] = field(default_factory=set)
     finished_runs: set[str] = field(default_factory=set)

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from bridge.model.text.times import timestamp
 from tests.chaos.audit import Survivor, false_report
-from tests.chaos.record import Kill, Record, Use
+from tests.chaos.record import Kill, Outage, Record, Use
 from tests.unit.evidence.audit_scenes import DAY, START, page_at, record
+from tests.unit.evidence.chains import chained
+from tests.unit.evidence.record_files import jsonl
+from tests.unit.evidence.record_files import run as evidence
 from tests.unit.evidence.validity_scenes import FAILED, REVOKED, ROTATED
 
 ENDED = record("credential_ended", 1, 15)
@@ -53,6 +57,19 @@ def test_an_overlap_that_never_ends_fails() -> None:
 )
 def test_a_false_summary_fails(true: str, false: str, words: str) -> None:
     assert words in _messages(_run(), page_at(ROTATED, 40).replace(true, false))
+
+
+def test_only_a_loss_that_happened_excuses_a_report_that_is_not_whole() -> None:
+    at = START + 35 * DAY
+    records, _ = chained([*ROTATED, {"act": "leads", "at": timestamp(at), "state_lost": True}])
+    page = evidence("-", "--report", stdin=jsonl(records)).stdout
+    faulty = evidence("-", "--report", stdin=jsonl(records[1:])).stdout
+    run = _run()
+    run.state_losses.append(Outage(at - DAY, at - DAY + 5))
+    assert "whole" in _messages(run, page)
+    run.state_losses.append(Outage(at - 2, at + 5))
+    assert "whole" not in _messages(run, page)
+    assert "whole" in _messages(run, faulty)
 
 
 def test_a_missing_rotation_and_a_bad_value_that_is_called_good_fail() -> None:
