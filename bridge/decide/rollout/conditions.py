@@ -28,7 +28,7 @@ from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.marks import FAILURES, By, Quarantine
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, MOVING, Service, UpdateState
 from bridge.model.swarm.task_history import CRASHES, RECOVERED, TaskOutcome
@@ -396,10 +396,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         return
     message = f"{newest.docker_name} is set aside: {mark.why}"
     if mark.by == By.OPERATOR:
-        adoption_steps = steps_after_adoption(target, mark)
-        if adoption_steps:
-            message = mark.why  # nothing is wrong with the newest version
-        _report_operators_rollback(rollout, binding, message, adoption_steps)
+        _report_operators_rollback(rollout, binding, mark, message)
         return
     if mark.by in FAILURES:
         message = _failure_message(rollout, binding, newest, mark.why)
@@ -431,8 +428,11 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
 
 
 def _report_operators_rollback(
-    rollout: ServiceRollout, binding: Binding, message: str, steps: Steps
+    rollout: ServiceRollout, binding: Binding, mark: Quarantine, message: str
 ) -> None:
+    steps = steps_after_adoption(binding.target, mark)
+    if steps:
+        message = mark.why  # an adoption wrote it, so nothing is wrong with the newest version
     hold = binding.held(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:

@@ -31,6 +31,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.engine_phrases import in_plain_words
 from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.version_name import VersionName
 
 
 def build_condition(
@@ -53,7 +54,6 @@ def build_condition(
 
     versions = target.own if target else context.unmapped.get(name, ())
     running = oldest_running(versions, context.world)
-    live = (v for v in reversed(versions) if v.id in swarm.live_ids and v.identity == running)
     unused = _unused_versions(target, findings, context) if target else []
     unused_numbers = _unused_numbers(unused, versions)
     advice = NO_ADVICE if _is_quiet(subject, reason, services) else advice_facts(subject, swarm)
@@ -70,9 +70,9 @@ def build_condition(
         running_version=running.version if running else None,
         versions=_numbers(versions, target),
         unused=unused_numbers,
-        running_name=next((version.name for version in live), None),
+        running_name=_running_name(running, versions, context),
         version_names=tuple(version.name for version in reversed(versions)),
-        unused_names=tuple(v.name for v in unused if v.identity.version in unused_numbers),
+        unused_names=_unused_names(unused, unused_numbers),
         rotation=_rotation_name(target, context.instance) if target else "",
         created=_content_created(versions, target, context),
         changed=last_change(services, stored),
@@ -146,6 +146,22 @@ def _unused_numbers(
     needed = {version.identity.version for version in versions if version.id not in unused_ids}
     numbers = dict.fromkeys(version.identity.version for version in unused)
     return tuple(number for number in numbers if number not in needed)
+
+
+def _unused_names(
+    unused: Sequence[SecretVersion], numbers: Sequence[int]
+) -> tuple[VersionName, ...]:
+    # While one hand-made value is needed, another may be a duplicate of it that no label links.
+    return tuple(version.name for version in unused if version.identity.version in numbers)
+
+
+def _running_name(
+    running: Identity | None, versions: Sequence[SecretVersion], context: Context
+) -> VersionName | None:
+    for version in reversed(versions):
+        if version.id in context.swarm.live_ids and version.identity == running:
+            return version.name
+    return None
 
 
 def _rotation_name(target: Target, instance: str) -> str:

@@ -453,12 +453,21 @@ class _Secret:
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
-            vault_name=current.name.docker_name if current else None,
-            running_name=condition.running_name.docker_name if condition.running_name else None,
         )
-        if reached and "unused" in (status.former, status.before_since):
-            status = replace(status, freed=freed_by(reached, self.versions, swarm))
+        status = self._with_names(status, current, reached)
         return wording.with_obstacles(self._with_summary(status, current), waits_for), waits_for
+
+    def _with_names(
+        self, status: SecretStatus, current: SecretVersion | None, reached: SecretVersion | None
+    ) -> SecretStatus:
+        running = self.condition.running_name
+        is_free = "unused" in (status.former, status.before_since)
+        return replace(
+            status,
+            vault_name=current.name.docker_name if current else None,
+            running_name=running.docker_name if running else None,
+            freed=freed_by(reached, self.versions, self.world.swarm) if reached and is_free else (),
+        )
 
     def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
