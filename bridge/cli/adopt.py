@@ -13,7 +13,7 @@ import click
 from bridge.cli.completion import configured
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, console, print_json
-from bridge.errors import Exit, NotGranted, VaultRefused
+from bridge.errors import BridgeError, Exit, NotGranted, VaultRefused
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -96,15 +96,7 @@ def adopt(
     from bridge.runtime.processes import this_account
     from bridge.servers.swarm import Swarm
 
-    if patterns and len(names) != 1:
-        raise click.UsageError("--pattern needs exactly one NAME")
-    if (locate or copy) and patterns:
-        option = "--copy" if copy else "--locate"
-        raise click.UsageError(f"{option} takes no --pattern: list those names in `adopt_names`")
-    if copy and (locate or wait or reason):
-        raise click.UsageError("--copy only copies, so it takes no --locate, --wait or --reason")
-    if archives and not copy:
-        raise click.UsageError("--from needs --copy")
+    _refuse_conflicts(click.get_current_context().params)
     if copy:
         from bridge.cli.adopt_copy import copy_values
 
@@ -130,6 +122,22 @@ def adopt(
                 follow(swarm, configuration.desired, name, timeout, tell=print_progress)
     _print_result(options, adoptable, refused, asks=is_requested)
     sys.exit(Exit.HELD if refused else Exit.DONE)
+
+
+def _refuse_conflicts(given: Mapping[str, Any]) -> None:
+    """Raise ``click.UsageError`` for options that do not go together."""
+    if given["patterns"] and len(given["names"]) != 1:
+        raise click.UsageError("--pattern needs exactly one NAME")
+    for mode in ("locate", "copy"):
+        if given[mode] and given["patterns"]:
+            raise click.UsageError(
+                f"--{mode} takes no --pattern: list those names in `adopt_names`"
+            )
+    for option in ("locate", "wait", "reason"):
+        if given["copy"] and given[option]:
+            raise click.UsageError(f"--copy only copies, so it takes no --{option}")
+    if given["archives"] and not given["copy"]:
+        raise click.UsageError("--from needs --copy")
 
 
 def _print_result(
@@ -218,7 +226,7 @@ def _find_adoptable(
                     owners=owners,
                 )
             except (CannotAdopt, VaultRefused, NotGranted) as error:
-                refused[name] = str(error)  # other secrets can still be adopted
+                refused[name] = _refusal_text(error)  # other secrets can still be adopted
                 continue
             if comparisons:
                 adoptable[name] = comparisons
@@ -227,6 +235,14 @@ def _find_adoptable(
             elif notice := _replacement_notice(secrets[name], view):
                 say(notice, err=True)
     return adoptable, refused
+
+
+def _refusal_text(error: BridgeError) -> str:
+    from bridge.model.reasons import Reason
+
+    if isinstance(error, VaultRefused) and error.reason == Reason.PATH_MISSING:
+        return f"{error}. `vault-bridge adopt --copy` writes the value in use there"
+    return str(error)
 
 
 def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarded: bool) -> str:
@@ -250,7 +266,15 @@ def _replacement_notice(secret: DesiredSecret, view: SwarmView) -> str | None:
     if not why:
         return None
     names = [d.name for file in secret.names for d in hand_made_in_use(secret, file, view)]
-    return f"Not adopted: {', '.join(names)}. {why}, which restarts them." if names else None
+    if not names:
+        return None
+    notice = f"Not adopted: {', '.join(names)}. {why}, which restarts them."
+    if not secret.services:
+        notice += (
+            " Its entry lists no service, so let the stack files name its aliases:"
+            " docs/how-to/several-files.md#replace-hand-made-files"
+        )
+    return notice
 
 
 def _print_comparisons(adoptable: Mapping[str, tuple[Compared, ...]]) -> None:

@@ -173,7 +173,9 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "Also fill in the environment and the defaults": "vault-bridge config show --resolved",
     },
     "config convert": {
-        "Write entries for all running services": "vault-bridge config convert > secrets.yaml",
+        "Write entries for all running services": (
+            "vault-bridge config convert --no-services > secrets.yaml"
+        ),
         "Name the stack, its files, and the path of each secret": (
             "vault-bridge config convert stack.yml prod.yml --stack shop --path 'apps/{name}'"
         ),

@@ -19,7 +19,7 @@ def with_key(text: str, parent: Key, name: str, value: str) -> str | None:
     if text.lstrip().startswith("{"):
         return None  # probably JSON, which its other readers would no longer parse
     try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
+        node: Any = yaml.compose(text, Loader=yaml.SafeLoader)
         for part in parent:
             node = {key.value: child for key, child in node.value}[part]
         first_key = node.value[0][0].start_mark

@@ -16,6 +16,8 @@ from urllib.parse import quote
 
 from bridge import encode
 from bridge.errors import ContentRefused, VaultRefused
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.content.newlines import newline_variants
 from bridge.model.content.payload import MAX_BYTES, Concealed, render
 from bridge.model.versions.source import Source
 from bridge.operate.adopt import CannotAdopt
@@ -128,15 +130,7 @@ class Copier:
                 yield Outcome(value, Result.LEFT, message)
         fields = [self._read_field(value) for value in values if not value.why_not_copied]
 
-        texts: dict[str, str] = {}
-        for field in fields:
-            name = field.value.content.field or ""
-            if field.text and texts.setdefault(name, field.text) != field.text:
-                field.obstacle = (
-                    "another entry has a different value for this field. Give one of them another"
-                    " `path` or `field`"
-                )
-
+        texts = _join(fields, values)
         missing = ", ".join(field.value.docker.name for field in fields if field.obstacle)
         if texts and not missing and not self.dry_run:
             documents.write(source.place, texts, cas=0)
@@ -170,8 +164,15 @@ class Copier:
 
     def _compare(self, value: ValueInUse, fields: dict[str, object] | None) -> Outcome:
         with suppress(ContentRefused):
-            if self._first_confirmed(value, [render(fields or {}, value.content)]):
+            stored = render(fields or {}, value.content)
+            if self._first_confirmed(value, [stored]):
                 return Outcome(value, Result.PRESENT)
+            if self._first_confirmed(value, newline_variants(stored)):
+                message = (
+                    f"{value.secret.source} exists already, and differs only in a trailing newline."
+                    " Give the entry a `trailing_newline` that makes them equal"
+                )
+                return Outcome(value, Result.LEFT, message)
         state = "has no current version" if fields is None else "does not have this value"
         message = f"{value.secret.source} exists already, and {state}"
         return Outcome(value, Result.LEFT, f"{message}. Give the entry another `path`")
@@ -186,6 +187,33 @@ class Copier:
             if self.swarm.holds(value.docker.id, value.docker.name, data):
                 return data
         return None
+
+
+def _join(fields: Sequence[_Field], values: Sequence[ValueInUse]) -> dict[str, str]:
+    """Return the texts of a path by field, and give those that do not fit an obstacle."""
+    known_fields = {value.content.field for value in values}
+    texts: dict[str, str] = {}
+    for field in fields:
+        field.obstacle = _why_incomplete(field.value.secret, known_fields) or field.obstacle
+        name = field.value.content.field or ""
+        if field.text and texts.setdefault(name, field.text) != field.text:
+            field.obstacle = (
+                "another entry has a different value for this field. Give one of them another"
+                " `path` or `field`"
+            )
+    return texts
+
+
+def _why_incomplete(secret: DesiredSecret, known_fields: set[str | None]) -> str | None:
+    """Name a file of an entry that has no value in use: no later run could add its field."""
+    for file, content in secret.content.files:
+        if content.field and content.field not in known_fields:
+            return (
+                f"no service has a hand-made {secret.names[file]}, which belongs to the same entry."
+                " Name its Docker secret in that file's `adopt_names`, or add the file after the"
+                " copy"
+            )
+    return None
 
 
 def _why_unread(value: ValueInUse) -> str:

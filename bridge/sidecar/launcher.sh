@@ -140,11 +140,6 @@ for word; do
   esac
   before=$word
 done
-case $subcommand:$* in
-  *--help*) ;;
-  deploy:*) [ -e "$folder/$stack_file" ] ||
-    fail 2 "there is no $folder/$stack_file yet: \`vault-bridge init --guard\` writes it" ;;
-esac
 image=${image:-$(deployed '{{.Image}}')}
 image=${image:-$last_image}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -67,6 +68,9 @@ class StackFile:
 
 def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
     """Read the stack file. Raises ``ConfigError``."""
+    if not os.path.lexists(file):  # as between `make install` and `init`
+        advice = "`vault-bridge init --guard` writes it; add --existing if you have a configuration"
+        raise ConfigError((Problem(str(file), 0, "", f"is not there: {advice}"),))
     source = read(str(file))
     if source.problems:
         raise ConfigError(tuple(source.problems))

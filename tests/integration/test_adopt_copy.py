@@ -13,6 +13,7 @@ from base64 import b64decode
 import pytest
 
 from bridge.config import load
+from bridge.model.content.payload import render_files
 from tests.support.proxy import Answer, Cut, Phase
 
 pytestmark = pytest.mark.delivery
@@ -171,6 +172,30 @@ def test_a_path_waits_for_all_its_fields_and_takes_no_wrong_file(lab):
     _share_a_path(lab, "key")
     _copy(lab, lab.name("crt"), *archive_of(values["key"]))
     assert _stored(lab, "shared") == values
+
+
+def test_the_files_of_an_entry_are_copied_together(lab):
+    values = _in_use(lab, "site_crt", private=b"\xff")
+    for name in values:
+        lab.without(name)
+    files = {"crt": {"field": "crt"}, "key": {"field": "key"}}
+    lab.secret("site", {}, files=files)
+    assert "no service has a hand-made site_key" in _copy(lab, code=3)
+
+    files["key"]["adopt_names"] = [lab.name("private_v2")]
+    assert _results(lab) == {"site_crt": "copied", "site_key": "copied"}
+    (entry,) = load(str(lab.config), {}).desired.secrets
+    rendered = render_files(lab.vault.get(f"{lab.mount}/data/site")["data"], entry.content)
+    assert [rendered[file].reveal() for file in files] == list(values.values())
+
+
+def test_the_advice_fits_a_missing_path_and_a_missing_newline(lab):
+    values = _in_use(lab, "db")
+    assert "adopt --copy" in lab.run("adopt", code=3).stderr
+    lab.vault.write(lab.mount, "db", password=values["db"].decode().strip())
+    assert "`trailing_newline`" in _copy(lab, code=3)
+    lab.change("db", trailing_newline="add")
+    assert _results(lab) == {"db": "present"}
 
 
 def test_a_token_without_rights_is_named(lab):
