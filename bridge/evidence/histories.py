@@ -49,7 +49,7 @@ class Rotation:
         first: Whether the records show no version that it replaces, so that it is no rotation.
         issued: Whether the bridge had Vault issue it.
         unrevoked: The credentials that it replaces whose revocation failed or is not confirmed.
-        docker_name: The name of its first Docker secret; None if no record shows it.
+        docker_names: Its Docker secrets. The hand-made values that Vault lacks share one rotation.
     """
 
     name: str
@@ -73,21 +73,25 @@ class Rotation:
     first: bool = False
     issued: bool = False
     unrevoked: list[Validity] = field(default_factory=list)
-    docker_name: str | None = None
+    docker_names: list[str] = field(default_factory=list)
 
     @property
-    def version_name(self) -> VersionName:
-        """The name of its version for people."""
-        if self.docker_name is None:
-            return VersionName(self.version)
+    def version_names(self) -> list[VersionName]:
+        """The name of its version for people, or that of each hand-made value."""
         # Records do not say whether a secret has several files, but such a one is never adopted.
-        return name_version(
-            self.secret,
-            self.version,
-            self.docker_name,
-            has_files=not self.adopted,
-            is_generation=self.issued,
-        )
+        names = [
+            name_version(
+                self.secret,
+                self.version,
+                docker_name,
+                has_files=not self.adopted,
+                is_generation=self.issued,
+            )
+            for docker_name in self.docker_names
+        ]
+        if self.version != BY_HAND:
+            names = names[:1]  # the others are copies from `resync`
+        return names or [VersionName(self.version)]
 
     def take(self, record: Record, at: float) -> None:
         """Add a record that belongs to this rotation."""
@@ -96,6 +100,7 @@ class Rotation:
         asked_by = _asked_by(record)
         self.asked_by = self.asked_by or asked_by
         self._take_origin(record, at)
+        self._take_docker_name(record)
         self._take_content(record)
         if is_failed_revocation(record):
             return  # it is no failure of this version's rollout; see ``Validity``
@@ -112,9 +117,6 @@ class Rotation:
         act, done = record.get("act"), record.get("outcome") == "done"
         if self.created is None:
             self.created = known_moment(str(record.get("created", "")))
-        # The record of a rollback names the Docker secret that the service returns to.
-        if self.docker_name is None and done and act != Event.ROLLING_BACK:
-            self.docker_name = str(record.get("docker_secret", "")) or None
         self.issued = self.issued or act == Event.MINTED
         if act == Event.MINTED and done:
             self.created = at
@@ -122,6 +124,13 @@ class Rotation:
             self.adopted = self.adopted or done
         elif act in _CREATIONS and self.began is None:
             self.began = at
+
+    def _take_docker_name(self, record: Record) -> None:
+        if record.get("act") == Event.ROLLING_BACK:
+            return  # it names the Docker secret that the service returns to
+        name = str(record.get("docker_secret", ""))
+        if name and record.get("outcome") == "done" and name not in self.docker_names:
+            self.docker_names.append(name)
 
     def _take_content(self, record: Record) -> None:
         created = known_moment(str(record.get("content_created", "")))
@@ -255,13 +264,10 @@ class History:
 
     def names_of(self, version: int, before: int) -> list[VersionName]:
         """Return the names that a number may stand for, among the rotations before an index."""
-        if version == BY_HAND and version in self._positions:
-            # Records count tasks by number, which all hand-made values share.
-            return [self.rotations[position].version_name for position in self._positions[version]]
-        rotation = self._last_rotation(version, before) or self._last_rotation(
-            version, len(self.rotations)
-        )
-        return [rotation.version_name if rotation else VersionName(version)]
+        rotation = self._last_rotation(version, before)
+        # A version from before the records first appears in them when a service returns to it.
+        rotation = rotation or self._last_rotation(version, len(self.rotations))
+        return rotation.version_names if rotation else [VersionName(version)]
 
     def _last_rotation(self, version: int, before: int) -> Rotation | None:
         """Return a version's last rotation before an index; a recreated path repeats numbers."""

@@ -302,12 +302,7 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     yield f"{policy} {_totals(counted)}.{_final_age(history, limit, report.end)}"
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
-        version = _spelled([rotation.version_name], "Version")
-        if rotation.start is None:
-            origin = "was adopted" if rotation.adopted else "is older than these records"
-            yield from ("", f"{version} {origin}, and is not counted.")
-        elif rotation.first:
-            yield from ("", f"{version} is the first one, and is not counted.")
+        yield from _uncounted(rotation)
     if len(rows) > count:
         yield from ("", f"The table also has {len(rows) - count} that began before the period.")
     if rows:
@@ -334,12 +329,23 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     yield from _listed("Failures, and how they ended:", sorted(failures, key=_leading_time))
 
 
+def _uncounted(rotation: Rotation) -> Iterator[str]:
+    if rotation.start is None:
+        origin = "was adopted" if rotation.adopted else "is older than these records"
+    elif rotation.first:
+        origin = "is the first one"
+    else:
+        return
+    for name in rotation.version_names:
+        yield from ("", f"{_spelled([name], 'Version')} {origin}, and is not counted.")
+
+
 def _spelled(names: Iterable[VersionName], word: str) -> str:
     return markdown(" or ".join(name.spelled(word) for name in names))
 
 
 def _rotation_cell(rotation: Rotation) -> str:
-    docker_name = rotation.version_name.docker_name
+    docker_name = rotation.version_names[0].docker_name
     text = markdown_code(rotation.name)
     return f"{text} as {markdown(docker_name)}" if docker_name else text
 
