@@ -148,13 +148,17 @@ def parted(
     for keys in _chains(placed, head, is_intact):
         chain = [entry for entry in placed if _key(entry[1]) in keys]
         beside = [entry for entry in placed if _key(entry[1]) not in keys]
-        branches = _branches(beside)
-        unexplained = [branch for branch in branches if not _successor(branch, chain)]
-        if partial and len(unexplained) == 1 and _successor_of_oldest(unexplained[0], chain):
-            unexplained = []
-        if not unexplained:
+        if _are_explained(beside, chain, partial=partial):
             return chain, beside
     return placed, ()
+
+
+def _are_explained(beside: Sequence[Placed], chain: Sequence[Placed], *, partial: bool) -> bool:
+    """Return whether a change of leader explains each branch."""
+    unexplained = [branch for branch in _branches(beside) if not _successor(branch, chain)]
+    if partial and len(unexplained) == 1:
+        return _successor_of_oldest(unexplained[0], chain) is not None
+    return not unexplained
 
 
 def _chains(
@@ -251,14 +255,19 @@ def lost_ends(
         _lost_end(by_key[key], by_key.get(_previous_key(by_key[key])), left)
         for key, left in left_by.items()
     ]
+    losses += _unanswered_restore(chain, head)
+    return sorted(losses, key=lambda loss: loss.end), killed
+
+
+def _unanswered_restore(chain: Sequence[Placed], head: AuditHead | None) -> Iterator[LostEnd]:
+    """Yield a loss if the swarm's head is old, and no bridge has written since."""
     if head and head.seq and spans_cycles(r for _, r in chain if r["seq"] > head.seq):
         message = (
             f"the swarm knows of no record after {head.seq} of {head.at}, although rollouts"
             " followed, as after a restore of the swarm. Nothing proves that the later records are"
             " complete. Let a bridge run, and try again"
         )
-        losses.append(LostEnd(moment(head.at), inf, message))
-    return sorted(losses, key=lambda loss: loss.end), killed
+        yield LostEnd(moment(head.at), inf, message)
 
 
 def _lost_end(successor: Record, before: Record | None, left: Sequence[Record]) -> LostEnd:
