@@ -68,16 +68,7 @@ class StackFile:
 
 def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
     """Read the stack file. Raises ``ConfigError``."""
-    if not os.path.lexists(file):  # as between `make install` and `init`
-        advice = "`vault-bridge init --guard` writes it; add --existing if you have a configuration"
-        raise ConfigError((Problem(str(file), 0, "", f"is not there: {advice}"),))
-    source = read(str(file))
-    if source.problems:
-        raise ConfigError(tuple(source.problems))
-    try:
-        data = _substituted(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
-    except ValueError as error:
-        raise ConfigError((Problem(str(file), 0, "", str(error)),)) from None
+    data = _read_substituted(file, environ)
     try:
         bridge = data["services"]["bridge"]
         proxy = data["services"].get("proxy") or {}
@@ -107,6 +98,19 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
         problem = f"{error} is not defined" if isinstance(error, KeyError) else "it is not valid"
         message = f"{problem}; `vault-bridge init --existing` prints a working stack"
         raise ConfigError((Problem(str(file), 0, "services.bridge", message),)) from None
+
+
+def _read_substituted(file: Path, environ: Mapping[str, str]) -> Any:
+    if not os.path.lexists(file):  # as between `make install` and `init`
+        advice = "`vault-bridge init --guard` writes it; add --existing if you have a configuration"
+        raise ConfigError((Problem(str(file), 0, "", f"is not there: {advice}"),))
+    source = read(str(file))
+    if source.problems:
+        raise ConfigError(tuple(source.problems))
+    try:
+        return _substituted(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
+    except ValueError as error:
+        raise ConfigError((Problem(str(file), 0, "", str(error)),)) from None
 
 
 def _is_guard(service: Json) -> bool:
