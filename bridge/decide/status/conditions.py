@@ -71,7 +71,7 @@ def build_condition(
         versions=_numbers(versions, target),
         unused=unused_numbers,
         running_name=_running_name(running, versions, context),
-        version_names=tuple(version.name for version in reversed(versions)),
+        version_names=_version_names(versions),
         unused_names=_unused_names(unused, unused_numbers),
         rotation=_rotation_name(target, context.instance) if target else "",
         created=_content_created(versions, target, context),
@@ -146,6 +146,12 @@ def _unused_numbers(
     needed = {version.identity.version for version in versions if version.id not in unused_ids}
     numbers = dict.fromkeys(version.identity.version for version in unused)
     return tuple(number for number in numbers if number not in needed)
+
+
+def _version_names(versions: Sequence[SecretVersion]) -> tuple[VersionName, ...]:
+    if not any(version.name.docker_name for version in versions):
+        return ()  # the usual case, in which a tuple for each secret would only cost memory
+    return tuple(version.name for version in reversed(versions))
 
 
 def _unused_names(

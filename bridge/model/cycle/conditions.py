@@ -247,6 +247,7 @@ class Condition:
         outranked: The other findings on the whole secret, in the order of ``Rank``.
         running_name, version_names, unused_names: The names for people of ``running_version``,
             ``versions`` and ``unused``. Versions that share a number have a name each.
+            ``version_names`` is empty if the numbers say it all.
     """
 
     name: str

@@ -8,6 +8,7 @@ name ends in that number.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 
 from bridge.model.versions.source import BY_HAND
 
@@ -63,8 +64,14 @@ def name_version(
     ending = f"_v{number}"
     is_plain = docker_name.endswith(ending) if has_files else docker_name == secret + ending
     if is_plain and number != BY_HAND:
-        return VersionName(number)
+        return _plain(number)
     return VersionName(number, docker_name, is_generation)
+
+
+@lru_cache(maxsize=1024)
+def _plain(number: int) -> VersionName:
+    """Return one shared object, since thousands of versions have the same few numbers."""
+    return VersionName(number)
 
 
 def short_name(name: VersionName | None, number: int | None) -> str:

@@ -241,7 +241,7 @@ class Row:
         services: The worst first.
         details: None if the page does not contain them.
         setback: A note that the newest version failed or was rolled back; otherwise empty.
-        vault_name: None unless Vault's current version is the newest mirrored one.
+        vault_name: The name of ``vault_version``; None if there is only its number.
     """
 
     name: str
