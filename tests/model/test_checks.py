@@ -8,6 +8,7 @@ from bridge.model.reasons import Reason
 from tests.model.models.kv_model import Model
 from tests.model.models.leased import LEASE_RIGHTS, RECOVERY
 from tests.model.models.leased_model import at_rest
+from tests.support.fakes import POISON
 
 ACTIONS = ["rollback", "pause"]
 
@@ -34,6 +35,39 @@ def test_a_fresh_seed_demands_recovery_only_after_the_faults():
     model.seconds_pass(int(RECOVERY) + 5)
     with pytest.raises(AssertionError, match="stay on mq_v1"):
         model.teardown()
+
+
+def _with_a_canary():
+    """Return a model at rest, in which ``c`` gets each version of ``key`` before ``b``."""
+    model = Model()
+    settings = {"in_flight": 3, "everybody": False, "lags": False, "keep": 2}
+    model.begin(("rollback",) * 3, (1, 1, 1), waves=(("[ac]",), ("b",)), **settings)
+    model.cycles_come_to_rest()
+    return model
+
+
+@pytest.mark.parametrize("is_retry", [False, True])
+def test_a_healthy_service_that_passes_its_canary_is_noticed(is_retry):
+    model = _with_a_canary()
+    model.rotate("key", POISON)
+    if is_retry:
+        model.time_passes(12)
+        model.operator.retry("key", "")
+    ignored = patch("bridge.decide.rollout.waves.passes", return_value=True)
+    with ignored, pytest.raises(AssertionError, match=f"'{model.ids['b']}', 'c'"):
+        model.time_passes(12)
+
+
+def test_a_service_that_is_down_may_pass_its_canary_in_a_retry():
+    model = _with_a_canary()
+    model.a_whole_rotation("key", POISON)
+    model.falls_ill("b")
+    model.swarm.rejected.update(value.text for value in model.ledger.writes_to("db")[-1].values)
+    model.time_passes(8)
+    model.operator.retry("key", "")
+    model.time_passes(6)
+    retried = model.look().mirrors_of("default", "key")[0]
+    assert (model.ids["b"], retried.id) in model.started()
 
 
 DANGERS = {

@@ -143,6 +143,8 @@ class Model(Claims, Withdrawals):
             observed = self.former.swarm.mirror_by_id[version.id]
             if version.good or is_rollback or observed.rolled(service_id):
                 continue
+            if observed.failed and self.has_not_recovered(service_id):
+                continue  # in an outage, another try of a version waits for no wave
             for other in view.services:
                 if is_job(self.swarm.service(other.id)["Spec"]):
                     continue  # the bridge never runs it, so it proves nothing
@@ -151,6 +153,14 @@ class Model(Claims, Withdrawals):
                     rolled = version.rolled(other.id) or observed.rolled(other.id)
                     has_passed = has_baked or rolled or self.lacks_only_a_run(other.id, version.id)
                     assert has_passed, (service_id, other.name, version)
+
+    def has_not_recovered(self, service_id: str) -> bool:
+        """Return whether a task has failed with the present secrets, and none has stayed up."""
+        starts = (moment(task["UpdatedAt"]) for task in self.running(service_id))
+        if any(self.clock() - start >= QUIET_MINUTE for start in starts):
+            return False
+        failed = filter(self.swarm.has_failed, self.swarm.tasks([service_id]))
+        return ids(self.swarm.service(service_id)["Spec"]) in map(held_by, failed)
 
     def lacks_only_a_run(self, service_id: str, version_id: str) -> bool:
         """Return whether a worker has baked on a version, but deploys have cut its runs short."""
