@@ -19,10 +19,16 @@ def who_asks(binding: Binding) -> AskedBy:
 
 
 def put_back_steps(binding: Binding) -> Steps:
-    """Return the steps that take the secret away for good, then those that let deploys keep it."""
+    """Return the steps that let deploys keep the secret, and those that take it away for good."""
     first, *others = _steps_to_take_away(binding)
-    steps = (replace(first, when="the service is to lose the secret"), *others)
-    return (*steps, *_steps_to_keep(binding)) if binding.service.stack else steps
+    take_away = (replace(first, when="the service is to lose the secret", then=False), *others)
+    if not binding.service.stack:
+        return take_away
+    when = "the service still needs the secret"
+    if who_asks(binding) == AskedBy.REFERENCE:
+        return (*take_away, *_steps_to_keep(binding, when))  # somebody has begun to take it away
+    # An overview shows only the first step, so that one names both ways.
+    return (*_steps_to_keep(binding, f"{when} (if not, {first.text})"), *take_away)
 
 
 def _steps_to_take_away(binding: Binding) -> list[Step]:
@@ -31,10 +37,8 @@ def _steps_to_take_away(binding: Binding) -> list[Step]:
     steps = []
     asked_by = who_asks(binding)
     if asked_by == AskedBy.FILE:
-        steps += [
-            Step(f"remove {service.name} from the `services` of {name}, or remove that entry"),
-            Step("deploy or reload the bridge", then=True),
-        ]
+        edit = f"remove {service.name} from the `services` of {name} or remove that entry"
+        steps.append(Step(f"{edit}, and reload the bridge"))
     elif asked_by == AskedBy.LABEL:
         steps.append(Step(f"remove the label that asks for {name} from {service.name}"))
     # The bridge has put the secret back, and rolls every service whose spec names it.
@@ -49,7 +53,7 @@ def _steps_to_take_away(binding: Binding) -> list[Step]:
     return steps
 
 
-def _steps_to_keep(binding: Binding) -> Steps:
+def _steps_to_keep(binding: Binding, when: str) -> Steps:
     """Return the lines that a stack's file lacks, in YAML's flow style."""
     secret, files = binding.target.secret, binding.files
     names = {**secret.names, **dict(secret.aliases)}  # `alias: true` gives the plain names
@@ -66,10 +70,10 @@ def _steps_to_keep(binding: Binding) -> Steps:
         Step(
             f"add it to {binding.service.name} in the stack's file",
             Setting("secrets", listed),
-            when="the service still needs the secret",
+            when=when,
         ),
-        Step("declare it at the top level", Setting("secrets", declared), then=True),
         replace(GIVE_ALIAS, then=True),
+        Step("declare it at the top level", Setting("secrets", declared), then=True),
     )
 
 

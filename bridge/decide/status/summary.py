@@ -91,7 +91,7 @@ def summarise(
         chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
         holds=tuple(map(with_plain_message, holds)),
         conditions=tuple(conditions),
-        notices=decision.notices,
+        notices=tuple(n for n in decision.notices if not _is_only_for_status(n, context)),
         wake_at=_next_wakeup(decision, ages.values(), context),
         rolling=moving or decision.ending,
         moving=moving,
@@ -168,6 +168,16 @@ def _holds_on_all(context: Context) -> Iterator[Hold]:
     audit = context.swarm.audit
     if audit and audit.holds:
         yield Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble)
+
+
+def _is_only_for_status(notice: Hold, context: Context) -> bool:
+    """Return whether a notice is of a file that was put back after a manual update.
+
+    No stack file repeats that update, so it needs no line in a plan, and no notification.
+    """
+    if notice.reason != Reason.STALE_DEPLOY or not notice.steps:
+        return False  # only the notice of a file that was taken away has steps of its own
+    return not context.swarm.service_by_name[notice.service].stack
 
 
 def _next_wakeup(decision: Decision, ages: Iterable[Age], context: Context) -> float | None:

@@ -91,7 +91,7 @@ class _Owners:
             # A manual rollback rejects the version that was rolled out, and any that was skipped.
             own = self.versions_of(previous) | (previous & self._view.alias_by_id.keys())
             previous = frozenset((*self._versions(service.id, previous).values(), *own))
-        as_named = service.previous_docker_ids
+        as_named = tuple(service.previous_docker_ids)  # a set takes more memory
         return replace(
             service, references=references, previous=previous, previous_as_named=as_named
         )

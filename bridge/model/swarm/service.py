@@ -188,7 +188,7 @@ class Service:
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
         seems_vault: Whether it looks like a Vault or OpenBao server.
         constraints: Its placement constraints; None if a guard may be hiding some.
-        previous_as_named: ``previous`` before ``by_version`` mapped it; None if it has not.
+        previous_as_named: ``previous`` before ``by_version`` mapped it; empty if it has not.
     """
 
     id: str
@@ -234,7 +234,7 @@ class Service:
     forced_frame: str = ""
     start_period: float = 0.0
     parallelism: int = 1
-    previous_as_named: frozenset[str] | None = field(default=None, compare=False)
+    previous_as_named: tuple[str, ...] = field(default=(), compare=False)
 
     def has_frame(self, stored: str) -> bool:
         """Return whether there was no release since a label has stored a template hash."""
@@ -253,7 +253,7 @@ class Service:
     @property
     def previous_docker_ids(self) -> frozenset[str]:
         """Ids of the actual Docker secrets in the PreviousSpec; empty without one."""
-        return self.previous_as_named or self.previous or frozenset()
+        return frozenset(self.previous_as_named or self.previous or ())
 
     def references_to(self, secret_ids: Iterable[str]) -> tuple[Reference, ...]:
         """Return the references to the given Docker secrets, in the order of the Spec."""

@@ -387,7 +387,8 @@ def test_the_repair_with_an_adopted_alias_is_no_corrected_deploy(write, standing
 @pytest.mark.parametrize(("stack", "standing"), [("shop", WARNED), ("", WELL)])
 def test_a_file_that_was_put_back_is_reported_until_a_deploy_names_it(stack, standing):
     shop = put_back(stack=stack)
-    assert ("Or add it to api" in next_step(shop.plan.conditions[0])) == bool(stack)
+    assert ("Or remove api" in next_step(shop.plan.conditions[0])) == bool(stack)
+    assert bool(shop.plan.notices) == bool(stack)
     shop.now += 9 * 86400
     assert (shop.cycle(), shop.standing) == ([], standing)
     shop.service = replace(shop.service, previous=shop.service.secret_ids)
