@@ -36,6 +36,9 @@ STATE_LOST = "state_lost"
 _MOST_TIPS = 20
 """Most tips that are tried as the end of the chain."""
 
+_LONGEST_CYCLE = 600.0
+"""Seconds beyond which two records are taken to be of different cycles."""
+
 _FINISHED_BY: Mapping[str, str] = {
     Event.MIRRORED: Event.GOOD,
     Event.MINTED: Event.GOOD,
@@ -59,15 +62,17 @@ class LostEnd:
 
 
 def spans_cycles(records: Iterable[Record]) -> bool:
-    """Return whether one leader is known to have written these records in several cycles.
+    """Return whether these records show by their acts or times that they are of several cycles.
 
-    It writes the head after each cycle, so a kill does not explain why the swarm lacks them.
+    A leader writes the head after each cycle, so no kill explains why the swarm lacks them.
     """
     awaited = set[tuple[str, ...]]()
+    began = 0.0
     for record in records:
+        began = began or time_of(record)
         act = str(record.get("act"))
         subject = [str(record.get(key)) for key in ("secret", "version", "service")]
-        if (act, *subject) in awaited:
+        if (act, *subject) in awaited or time_of(record) > began + _LONGEST_CYCLE:
             return True
         if act == Event.LEADS:
             awaited.clear()
@@ -263,8 +268,8 @@ def _unanswered_restore(chain: Sequence[Placed], head: AuditHead | None) -> Iter
     """Yield a loss if the swarm's head is old, and no bridge has written since."""
     if head and head.seq and spans_cycles(r for _, r in chain if r["seq"] > head.seq):
         message = (
-            f"the swarm knows of no record after {head.seq} of {head.at}, although rollouts"
-            " followed, as after a restore of the swarm. Nothing proves that the later records are"
+            f"the swarm knows of no record after {head.seq} of {head.at}, although later"
+            " cycles wrote some, as after a restore of the swarm. Nothing proves that those are"
             " complete. Let a bridge run, and try again"
         )
         yield LostEnd(moment(head.at), inf, message)

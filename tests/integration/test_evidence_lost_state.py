@@ -110,9 +110,9 @@ def test_only_a_leader_that_outlasts_a_clean_up_keeps_the_chain_whole(lab):
 
 
 @pytest.mark.acceptance
-@pytest.mark.parametrize("leader", ["a", "b"])
-def test_a_swarm_that_is_restored_from_a_backup(tmp_path, own_swarm, vault, leader):
-    """Only b has records from after the backup, so only b can notice the restore."""
+@pytest.mark.parametrize(("leader", "removes_state"), [("a", False), ("a", True), ("b", False)])
+def test_a_swarm_that_is_restored_from_a_backup(tmp_path, own_swarm, vault, leader, removes_state):
+    """Only b has records from after the backup, so only b can notice the restore by itself."""
     with closing(Lab(tmp_path, own_swarm, vault)) as lab:
         _set_up(lab)
         a = _start(lab, "a", "leads")
@@ -127,9 +127,15 @@ def test_a_swarm_that_is_restored_from_a_backup(tmp_path, own_swarm, vault, lead
         assert lab.versions("db") == {1}
         assert "as after a restore" in _report(lab, ["a", "b"], code=4)
         lab.rotate("db")
+        if removes_state:
+            own_swarm.call("DELETE", f"/configs/vault-bridge.{lab.name('bridge')}.state")
         bridge = _start(lab, leader, "leads")
+        if removes_state:
+            lab.cli("resume")
         bridge.wait_for("good", version=3)
         assert bridge.stop() == 0
 
-        assert ("state_lost" in _records(bridge)[0]) == (leader == "b")
+        assert ("state_lost" in _records(bridge)[0]) == (leader == "b" or removes_state)
+        if removes_state:
+            _assert_loss_is_reported(lab, ["a"], bridge)
         assert "- Rotations: 2 (2 good)." in _assert_loss_is_reported(lab, ["a", "b"], bridge)

@@ -73,6 +73,13 @@ def test_a_forked_log_has_the_figures_of_an_unforked_one(fields, known):
     assert forked.stdout.split("## db")[1] == straight.stdout.split("## db")[1]
 
 
+@pytest.mark.parametrize(("seconds", "is_lost"), [(30, False), (4 * DAY, True)])
+def test_a_branch_without_a_rollout_is_a_loss_if_it_outlasts_a_cycle(seconds, is_lost):
+    branch = _part(FIRST, 10, [record("set_aside", 1, 10 + seconds / DAY)])
+    after = _part(FIRST, 20, [])
+    assert bool(_verify([*FIRST, *branch, *after], _head(after)).unverified) == is_lost
+
+
 def test_the_files_of_two_bridges_that_0_7_0_forked_on_a_real_engine():
     result = run(str(Path(__file__).with_name("forked_by_0.7.0.jsonl")), "--report")
     assert result.exit_code == 4
