@@ -62,7 +62,7 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
         if uses_deployed and (deployed := _prepare_deployed(engine, launcher, login=login)):
             return deployed
         if login or command in _EDITED:
-            _prepare_edited(engine, launcher, config, login=login)
+            _prepare_edited(engine, launcher, config, command, login=login)
         else:
             _note_edit(engine, launcher, Path(config))
     return config
@@ -120,17 +120,21 @@ def _prepare_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str
     return str(copy)
 
 
-def _prepare_edited(engine: Engine, launcher: Launcher, config: str, *, login: bool) -> None:
+def _prepare_edited(
+    engine: Engine, launcher: Launcher, config: str, command: str, *, login: bool
+) -> None:
     from bridge.sidecar.deployment import Deployment, install_secrets
     from bridge.sidecar.stand_in import join_networks
 
     deployment = Deployment(engine, launcher, config)
     if login:
         join_networks(engine, launcher, deployment.stack.networking)
-    if staleness := deployment.staleness():
-        say(f"Note: {staleness}.", err=True)
-    else:
-        _note_edit(engine, launcher, Path(config))
+    # A deploy before `adopt` would roll the services, so that command must not advise one.
+    if command != "adopt":
+        if staleness := deployment.staleness():
+            say(f"Note: {staleness}.", err=True)
+        else:
+            _note_edit(engine, launcher, Path(config))
     if login:
         install_secrets(deployment.read_secrets())
 

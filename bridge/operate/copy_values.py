@@ -127,6 +127,8 @@ class Copier:
         for value in values:
             if value.why_not_copied:
                 message = f"{value.why_not_copied}. Write its value to {source} yourself"
+                if not all(other.why_not_copied for other in values):
+                    message += " after the copy, with `vault kv patch`, which keeps other fields"
                 yield Outcome(value, Result.LEFT, message)
         fields = [self._read_field(value) for value in values if not value.why_not_copied]
 

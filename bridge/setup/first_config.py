@@ -154,8 +154,6 @@ secrets:
 #   db_password:            # becomes the Docker secrets db_password_v1, db_password_v2, ...
 #     kv: {mount: secret, path: shop/db, field: password}
 #     alias: true           # also keep a Docker secret db_password up to date, for stack files
-#     services:
-#       shop_api: {target: db_password, uid: "1000", gid: "1000", mode: "0400"}
 """
 
 

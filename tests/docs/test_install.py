@@ -83,7 +83,9 @@ def test_one_path_gets_its_fields_from_all_nodes_and_images_without_cat(site, wo
     output += site.sh(next_step)
     assert canary not in output
     site.sh(f"grep -rF -e {canary} -f .vault-token /etc/vault-bridge", 1)
-    compared = site.sh("vault-bridge policy --commands | sh; vault-bridge adopt --dry-run")
+    site.sh("vault-bridge policy --commands | sh")
+    compared = site.sh("vault-bridge adopt --dry-run")
+    assert "vault-bridge deploy" not in compared
     assert compared.count("version 1 in Vault, the current one") == 1 + workers
 
 

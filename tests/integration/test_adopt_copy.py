@@ -198,6 +198,12 @@ def test_the_advice_fits_a_missing_path_and_a_missing_newline(lab):
     assert _results(lab) == {"db": "present"}
 
 
+def test_a_value_that_is_left_on_a_shared_path_is_to_be_patched_in(lab):
+    _in_use(lab, "db", "dsn")
+    lab.secret("dsn", {}, kv={"path": "db"}, template="{{ user }}:{{ password }}")
+    assert "vault kv patch" in _copy(lab, code=3)
+
+
 def test_a_token_without_rights_is_named(lab):
     _in_use(lab, "db")
     lab.vault.policy(lab.name("reader"), _RIGHTS.format(lab.mount).replace('"create", ', ""))

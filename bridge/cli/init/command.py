@@ -497,7 +497,10 @@ def _print_output(
     ]
     if not (login.is_in_vault and given.writes_stack):
         parts += output["policies"].values()
-    vault_commands = () if login.is_in_vault else output["commands"]
+    vault_commands = output["commands"]
+    if login.is_in_vault:
+        vault_commands = ()
+        parts.append("# The login exists, so Vault's commands are left out; --json lists them.")
     config_option = f" -c {encode.shell(config)}"
     lines = [
         line.replace("vault-bridge policy", f"vault-bridge{config_option} policy")

@@ -29,7 +29,7 @@ class ExistingLogin:
 
     Attributes:
         parts: The purposes, such as ``secret_id``, whose Docker secret or file exists.
-        is_deployed: Whether the swarm has the bridges' service.
+        is_deployed: Whether the swarm has the bridges' service, with a login of this method.
     """
 
     parts: frozenset[str] = frozenset()
@@ -94,4 +94,6 @@ def find_login(
         )
         return ExistingLogin()
     parts = frozenset(part for part, name in names.items() if name in secrets)
-    return ExistingLogin(parts, is_deployed=f"{stack}_bridge" in services)
+    # Without any part of this method's credential, a running bridge logs in by another method.
+    is_deployed = f"{stack}_bridge" in services and bool(parts - {"ca"})
+    return ExistingLogin(parts, is_deployed)
