@@ -80,6 +80,7 @@ def test_a_file_that_somebody_removed_holds_who_needs_it_until_resync():
     shop.configure("user", "ca")
     shop.cycles_come_to_rest()
     assert shop.has == {}
+    assert any("does not have the file ca" in hold.message for hold in shop.plan.holds)
     assert "vault-bridge resync db" in shop.to_do(Reason.CONTENT_CHANGED)
     shop.ask("resync")
     assert shop.has.keys() == {"db_user", "db_ca"}

@@ -434,6 +434,17 @@ def test_services_are_rolled_back_while_vault_is_down() -> None:
     assert rolled(plan_for([generation_secret(1), failed], "db_v2", views)) == ["db_v1"]
 
 
+def test_no_rollback_goes_to_a_missing_lease_whose_token_cannot_be_looked_up() -> None:
+    denied = Unknown(Reason.PERMISSION_DENIED, "permission denied")
+    failed = generation_secret(2, good=False, labels=quarantine_label(By.FAILURE, "id-api"))
+    secrets = [generation_secret(1), failed]
+    assert rolled(plan_for(secrets, "db_v2", {"db_v1": seen(life(), denied)})) == ["db_v1"]
+
+    views = {"db_v1": seen(Gone(), denied)}
+    assert not rolled(plan_for(secrets, "db_v2", views))
+    assert not rolled(plan_for(secrets, "db_v2", views, memory=vanished_before("db_v1")))
+
+
 def test_retired_or_vanished_generation_is_not_rolled_out() -> None:
     for labels in ({RETIRING: timestamp(NOW)}, {"vault-bridge.ended": timestamp(NOW)}):
         secrets = [generation_secret(1), generation_secret(2, labels=labels)]

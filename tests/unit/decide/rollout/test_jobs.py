@@ -177,7 +177,9 @@ def test_a_job_at_0_is_named_with_the_command_that_runs_it(service, count):
     ids=["just now", "before the latest rotation", "its own key"],
 )
 def test_a_forced_start_that_has_run_nothing_is_reported(fields, state):
-    assert at_zero(MIGRATE, forced=True, **fields).state == state
+    condition = at_zero(MIGRATE, forced=True, **fields)
+    assert condition.state == state
+    assert "no run has worked" not in condition.message
 
 
 def test_a_job_that_no_scale_would_run_gets_other_advice():
