@@ -21,16 +21,16 @@ PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
 CORE := tests/unit/decide tests/unit/model tests/unit/guard tests/unit/operate/test_requests.py \
 	tests/unit/operate/test_from_vault.py
 HOUSE := tests/house $(CORE)
-# The long part of the table of ordinary days. `make test` plays the rest.
-ALL_PAIRS := tests/days/test_days.py
 # What a plain `pytest` selects. An option -m replaces the one in pyproject.toml, so it repeats this.
 SHORT := not acceptance and not engines and not delivery and not backends
+# The tests of `make test` that need no server. tests/selections.py sets the marks.
+EVERYDAY := $(SHORT) and not servers and not simulation and not weekly
 
 # Let Python write bytecode even if the caller forbids it: hundreds of processes import the same modules.
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-tests test-simulations test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -41,7 +41,7 @@ help:
 	@$(call group,Try the bridge,demo demo-in-docker playground)
 	@$(call group,One check at a time,lint types types-macos contracts unit house)
 	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault test-python)
-	@$(call group,Long tests and measurements,test-backends test-engines test-machines long-servers long-models days mutants acceptance chaos bench)
+	@$(call group,Long tests and measurements,test-weekly test-backends test-engines test-machines long-servers long-models days mutants acceptance chaos bench)
 	@$(call group,Build and release,image install release docs-site docs-picture)
 	@$(call group,This clone,setup lock clean)
 
@@ -55,7 +55,7 @@ $(STAMP): requirements/dev.txt pyproject.toml
 	@echo "Creating the virtual environment $(VENV) ..."
 	@$(PYTHON) -m venv $(VENV)
 	@echo "Downloading and installing $$(grep -c == requirements/dev.txt) Python packages there ..."
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/dev.txt
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes --no-deps -r requirements/dev.txt
 	@echo "Installing the bridge there ..."
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@touch $@
@@ -83,27 +83,33 @@ skip-notice:
 		"The tests on a real swarm, which cover most main features, will be skipped: $$why." \
 		"Linters, types and unit tests still run. For the rest, run this as root on Linux."
 
-test: skip-notice needs-test ## Run that, the slower unit tests, chosen ordinary days, and each main feature once on real servers; five to ten minutes
+test: skip-notice needs-test ## Run that, the slower unit tests, chosen simulations, and each main feature once on real servers; about five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
-	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
+	@$(MAKE) --no-print-directory --jobs=4 main-features everyday-tests types $(if $(COVERAGE),house)
+	@echo "All parts of make test have passed."
 
-main-tests: needs-test collected
-	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model --ignore $(ALL_PAIRS) \
-		-m "main_feature or ($(SHORT) and not servers$(if $(COVERAGE),, and not simulation))"
+# Each process collects all tests that it is given, so these two get only their own files.
+main-features: needs-test
+	$(PYTEST) -q -n 4 -m main_feature $$($(BIN)/python -m tests.selections)
 
-test-simulations: $(STAMP) ## Run the unit tests of many whole cycles, which `make test` includes only with COVERAGE=yes
-	$(PYTEST) -n auto tests/unit -m "$(SHORT) and simulation"
+# These never wait, so they take the processor time that the servers leave.
+everyday-tests: needs-test
+	nice $(BIN)/python -m pytest -q -n auto --dist worksteal -m "$(EVERYDAY)" \
+		$(addprefix --ignore ,tests/integration tests/contract tests/model $(if $(COVERAGE),$(HOUSE)))
 
-test-servers: needs-clocks ## Run the other tests of the bridge and its commands on real servers
-	$(PYTEST) --ignore tests/unit --ignore tests/model --ignore tests/days -m "$(SHORT) and servers and not main_feature"
+test-simulations: $(STAMP) ## Run the simulations among the unit tests that `make test` leaves out
+	$(PYTEST) -n auto tests/unit -m "$(SHORT) and simulation and not weekly"
+
+test-servers: needs-clocks ## Run further tests of the bridge and its commands on real servers
+	$(PYTEST) --ignore tests/unit --ignore tests/model --ignore tests/days -m "$(SHORT) and servers and not main_feature and not weekly"
+
+test-weekly: needs-delivery recipe-tools ## Run the further cases in tests/weekly.txt, which CI leaves to its weekly run
+	$(PYTEST) -m "weekly and $(SHORT) and not simulation"
+	$(PYTEST) -m "weekly and delivery and not acceptance"
+	$(PYTEST) -n auto -m "weekly and $(SHORT) and simulation"
 
 unit: needs-unit ## Run all unit tests
 	$(BIN)/python -m pytest -n auto tests/unit
-
-collected: $(STAMP)
-	@# Compile the tests once, for all processes. Errors are reported when the tests run.
-	@# The one test that runs makes Hypothesis read all modules for constants, and keep these.
-	@$(BIN)/python -m pytest -qq -k test_raw_is_the_text_as_it_is >/dev/null 2>&1 || true
 
 lint: $(STAMP) ## Run the linters for code and documents
 	$(BIN)/ruff check
@@ -122,15 +128,15 @@ contracts: $(STAMP) ## Check which layer imports which
 house: needs-house ## Check the complexity of the code, and the branch coverage of the core
 	$(BIN)/python -m pytest -q tests/house
 	@$(BIN)/coverage erase
-	$(BIN)/coverage run -m pytest -q -n auto $(CORE)
+	nice $(BIN)/coverage run -m pytest -q -n auto --dist worksteal $(CORE) -m "$(EVERYDAY)"
 	@$(BIN)/coverage combine --quiet
 	@$(BIN)/python -m tests.house.branches
 
 test-models: $(STAMP) ## Check the invariants and the other ordinary days on fake servers
-	$(PYTEST) -n auto tests/model $(ALL_PAIRS)
+	$(PYTEST) -n auto tests/model tests/days -m "$(SHORT) and simulation and not weekly"
 
 test-delivery: needs-delivery recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
-	$(PYTEST) -m "delivery and not acceptance and not main_feature"
+	$(PYTEST) -m "delivery and not acceptance and not main_feature and not weekly"
 
 ON_GUARD ?= tests/integration/test_rotation.py \
 	tests/integration/test_failure.py::test_failed_takeover_rolls_back_to_the_hand_made_secret \
@@ -237,10 +243,10 @@ days: $(STAMP) ## Play COUNT ordinary days, drawn from SEED, on fake servers; RO
 CHANGES ?= 40
 ONLY ?=
 # The planted switches would distort the instructions that test_growth.py counts.
-ON_MUTANTS ?= tests/unit tests/days --ignore $(ALL_PAIRS) --ignore tests/unit/test_growth.py
+ON_MUTANTS ?= tests/unit tests/days --ignore tests/unit/test_growth.py
 mutants: $(STAMP) ## Draw CHANGES faults in the rules for rollouts from SEED, and say which ones `make test` catches without servers; ONLY="3 7" tries those again
 	@$(BIN)/python -m tests.mutants --seed $(SEED) --count $(CHANGES) --only $(ONLY) -- \
-		$(ON_MUTANTS) -m "$(SHORT) and not simulation"
+		$(ON_MUTANTS) -m "$(EVERYDAY)"
 
 PARTS ?=
 # `make bench scale` would run all parts before it misses the target `scale`.

@@ -1,12 +1,15 @@
 """The marks that divide the tests among `make quick`, `make test` and the further targets.
 
 Each target takes the tests with a mark, and the next takes those without it. So a new test runs
-without an entry here.
+without an entry here. As a program, this prints the files of the main features.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
+from pathlib import Path
 
 import pytest
 
@@ -45,40 +48,6 @@ SIMULATIONS = frozenset(
         "decide/credentials/test_unrevoked.py",
         "decide/inputs/test_written_together.py",
         "decide/reuse/test_planner.py",
-        "decide/test_clean_up.py",
-        "decide/test_several_files.py",
-        "decide/test_untried_files.py",
-        "decide/versions/test_content_age.py",
-        "decide/versions/test_damaged.py",
-        "operate/test_from_vault.py",
-        "operate/test_rollback_target.py",
-        "report/test_reused_projection.py",
-    )
-)
-"""The files in ``tests/unit`` whose tests run dozens or hundreds of whole cycles in memory.
-
-They would double the time of `make test`, so it leaves them to `make test-simulations`.
-"""
-
-EVERYDAY_SIMULATIONS = {
-    "decide/test_several_files.py": (
-        "test_a_rollback_to_a_version_without_a_file_waits_for_the_former_configuration",
-    ),
-    "decide/versions/test_damaged.py": (
-        "test_an_unspent_approval_does_not_cover_the_next_damaged_version",
-    ),
-    "operate/test_rollback_target.py": (
-        "test_an_unseen_patch_before_a_wrong_value_leaves_services_where_they_are",
-    ),
-}
-"""The tests in those files that `make test` runs all the same.
-
-Each guards a rule or reaches a branch that the quicker tests miss; `make mutants` finds such gaps.
-"""
-
-SLOW_UNIT_TESTS = frozenset(
-    (
-        # They simulate rollouts, whose rules `make test` must guard.
         "decide/rollout/test_chosen.py",
         "decide/rollout/test_failed_release.py",
         "decide/rollout/test_first_tasks.py",
@@ -89,6 +58,23 @@ SLOW_UNIT_TESTS = frozenset(
         "decide/rollout/test_split_pair.py",
         "decide/rollout/test_together.py",
         "decide/services/test_health_stops.py",
+        "decide/test_clean_up.py",
+        "decide/test_several_files.py",
+        "decide/test_untried_files.py",
+        "decide/versions/test_content_age.py",
+        "decide/versions/test_damaged.py",
+        "operate/test_from_vault.py",
+        "operate/test_rollback_target.py",
+        "report/test_reused_projection.py",
+    )
+)
+"""The files in ``tests/unit`` whose tests run dozens or hundreds of whole cycles in memory."""
+
+SIMULATED_DAYS = frozenset(("test_cases.py", "test_commands.py", "test_days.py"))
+"""The files of that kind in ``tests/days``."""
+
+SLOW_UNIT_TESTS = frozenset(
+    (
         # Counting bytecode instructions makes the code several times slower.
         "config/test_reading_growth.py",
         "test_growth.py",
@@ -102,21 +88,56 @@ SLOW_UNIT_TESTS = frozenset(
 """The files in ``tests/unit`` that `make quick` leaves to `make test`."""
 
 
+class Selection:
+    """The tests that a file beside this one lists; ``weekly.txt`` explains the lines.
+
+    Attributes:
+        cases: For each ``FILE`` or ``FILE::TEST``, shell patterns for the ids of its cases.
+    """
+
+    def __init__(self, file: str) -> None:
+        self.cases: dict[str, list[str]] = defaultdict(list)
+        for line in Path(__file__).with_name(file).read_text().splitlines():
+            if line and not line.startswith("#"):
+                name, _, pattern = line.partition(" ")
+                self.cases[name].append(pattern or "*")
+
+    def __contains__(self, node_id: str) -> bool:
+        name, _, case = node_id.removeprefix("tests/").removesuffix("]").partition("[")
+        file = name.partition("::")[0]
+        patterns = (*self.cases.get(file, ()), *self.cases.get(name, ()))
+        return any(fnmatchcase(case, pattern) for pattern in patterns)
+
+
+EVERYDAY = Selection("everyday.txt")
+WEEKLY = Selection("weekly.txt")
+
+
 def marks_of(test: pytest.Function) -> Iterator[str]:
-    """Yield a test's marks: ``servers``, ``main_feature``, ``simulation`` or ``slow``."""
+    """Yield a test's marks, which ``pyproject.toml`` describes."""
     path = test.nodeid.partition("::")[0].removeprefix("tests/")
     folder, _, file = path.partition("/")
-    if folder == "unit":
-        if test.originalname in EVERYDAY_SIMULATIONS.get(file, ()):
-            yield "slow"
-        elif file in SIMULATIONS:
-            yield "simulation"
-        if file in SLOW_UNIT_TESTS:
-            yield "slow"
+    if test.nodeid in EVERYDAY:
+        yield "slow"
         return
-    # The fixtures of all servers use `run_directory`. Tests in these folders also start their own.
-    if "run_directory" in test.fixturenames or folder in ("contract", "integration"):
-        yield "servers"
+
     is_listed = folder == "integration" and MAIN_FEATURES.get(file) == test.originalname
     if is_listed and not test.get_closest_marker("acceptance"):
         yield "main_feature"
+    elif test.nodeid in WEEKLY:
+        yield "weekly"
+
+    if folder == "unit":
+        if file in SIMULATIONS:
+            yield "simulation"
+        if file in SLOW_UNIT_TESTS:
+            yield "slow"
+    elif folder == "model" or (folder == "days" and file in SIMULATED_DAYS):
+        yield "simulation"
+    # The fixtures of all servers use `run_directory`. Tests in these folders also start their own.
+    elif "run_directory" in test.fixturenames or folder in ("contract", "integration"):
+        yield "servers"
+
+
+if __name__ == "__main__":
+    print(*(f"tests/integration/{file}" for file in MAIN_FEATURES))

@@ -17,5 +17,5 @@ jobs:
   test:
     uses: ./.github/workflows/stages.yml
     with:
-      stages: '["test", "servers", "delivery", "chaos", "models", "guard", "vault", "oldest-vault", "python"]'
+      stages: '["test", "chaos", "servers", "delivery", "models", "guard", "vault", "python"]'
       minutes: 60

@@ -13,5 +13,5 @@ jobs:
   test:
     uses: ./.github/workflows/stages.yml
     with:
-      stages: '["long-servers", "long-models", "days", "backends", "engines"]'
+      stages: '["further-cases", "oldest-vault", "long-servers", "long-models", "days", "backends", "engines"]'
       minutes: 350

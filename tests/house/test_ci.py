@@ -18,11 +18,11 @@ from tests.house.source import ROOT
 _MAKE = """\
 #!/bin/sh
 echo "$1 $BRIDGE_MODEL_SEED" >>calls
-echo "output of $1"
+echo "output of $1 with $PYTEST_ADDOPTS"
 [ "$CI" = true ] && [ "$1" != "$FAILING" ]
 """
-BEFORE_MODELS = ["test", "test-servers", "test-delivery", "chaos"]
-BESIDE_MODELS = ["test-guard", "test-vault", "test-vault", "test-python"]
+BEFORE_MODELS = ["test", "chaos"]
+BESIDE_MODELS = ["test-servers", "test-delivery", "test-guard", "test-vault", "test-python"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ def test_without_arguments_it_runs_the_stages_of_a_commit(ci) -> None:
     assert run.targets == BEFORE_MODELS + BESIDE_MODELS
 
 
-@pytest.mark.parametrize("target", dict.fromkeys([*BEFORE_MODELS, "test-models", *BESIDE_MODELS]))
+@pytest.mark.parametrize("target", [*BEFORE_MODELS, "test-models", *BESIDE_MODELS])
 def test_any_failure_fails_the_whole_run(ci, target: str) -> None:
     run = ci(FAILING=target)
     assert run.code == 1
@@ -81,6 +81,17 @@ def test_any_failure_fails_the_whole_run(ci, target: str) -> None:
 def test_named_stages_run_in_their_order_until_one_fails(ci) -> None:
     run = ci("guard", "servers", "python", FAILING="test-servers")
     assert (run.code, run.targets) == (1, ["test-guard", "test-servers"])
+
+
+def test_each_stage_prints_its_time_even_if_it_fails(ci) -> None:
+    output = ci("guard", "servers", FAILING="test-servers").output
+    stages = re.findall(r"Stage (\S+) took \d+:\d\d, and exited with (\d)", output)
+    assert stages == [("guard", "0"), ("servers", "1")]
+
+
+@pytest.mark.parametrize("stage", ["test", "models"])
+def test_the_callers_options_reach_pytest_last(ci, stage: str) -> None:
+    assert "--randomly-seed=1 --durations=9\n" in ci(stage, PYTEST_ADDOPTS="--durations=9").output
 
 
 @pytest.mark.parametrize("name", ["gaurd", "", "test servers", "--help"])

@@ -27,7 +27,8 @@ _tests = []  # forks inherit them, since they cannot be pickled
 
 
 def pytest_runtestloop(session):
-    _tests.extend(session.items)
+    # A change that lets an expected failure pass is not caught by it.
+    _tests.extend(test for test in session.items if not test.get_closest_marker("xfail"))
     if session.testsfailed or not _tests:
         raise session.Failed("the tests could not be collected")
     print(f"Running {len(_tests)} tests on the unchanged code ...", flush=True)
