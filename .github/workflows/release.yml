@@ -12,6 +12,12 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  further:
+    uses: ./.github/workflows/stages.yml
+    with:
+      stages: '["further-cases", "oldest-vault"]'
+      minutes: 90
+
   build:
     strategy:
       matrix:
@@ -33,7 +39,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: [test, build]
+    needs: [test, further, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
