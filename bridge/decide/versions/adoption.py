@@ -25,10 +25,20 @@ from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.history import is_from_adoption
 from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.replaced import Replaced, write_replaced
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import ADOPTED, ALIKE, GOOD, PREFIX, SAME, SHAPE, labels_of
+from bridge.model.versions.labels import (
+    ADOPTED,
+    ALIKE,
+    GOOD,
+    PREFIX,
+    REPLACES,
+    SAME,
+    SHAPE,
+    labels_of,
+)
 from bridge.model.versions.names import is_hand_made
 from bridge.model.versions.source import BY_HAND, Identity, made_by_hand
 
@@ -158,6 +168,9 @@ def _adoption_notes(
     order = {version.id: version.order for version in target.mirrors}
     order |= {secret_id: (*identity.order, 0) for secret_id, identity in identities.items()}
     marks = _quarantine_marks(request, order, swarm)
+    if kept := _kept_versions(request, order, swarm):
+        # The quarantines go with `resume`, but `wait` must still name these values.
+        marks[max(order, key=order.__getitem__)][REPLACES] = write_replaced(kept)
     same_as = {adopted.secret_id: adopted.same for adopted in request.adopts if adopted.same}
     for secret_id in sorted(order, key=order.__getitem__):
         docker_secret = swarm.secret_by_id[secret_id]
@@ -186,6 +199,19 @@ def _adoption_notes(
                 put=put,
                 drop=stack_label(docker_secret),
             )
+
+
+def _kept_versions(
+    request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
+) -> list[Replaced]:
+    """Return the adopted versions that services have instead of the newest one."""
+    newest = max(order.values(), default=())
+    kept = []
+    for adopted in request.adopts:
+        secret_id = adopted.secret_id
+        if secret_id in swarm.services_by_secret and order.get(secret_id, newest) < newest:
+            kept.append(Replaced(secret_id, swarm.secret_by_id[secret_id].name, adopted.version))
+    return kept
 
 
 def _alike_label(request: OperatorRequest, docker_secret: DockerSecret) -> str | None:

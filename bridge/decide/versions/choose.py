@@ -150,20 +150,31 @@ def _with_preceding(target: Target, context: Context) -> Target:
 
 
 def _outgoing(target: Target, swarm: SwarmView) -> tuple[SecretVersion, ...]:
-    """Return the versions that are in use, and those left in a rotation that never finished."""
-    left_ids = {entry.id for version in target.own for entry in version.replaces}
-    last_good = next((version for version in target.own if version.good), None)
-    outgoing = []
-    for version in target.own:
-        if version.has_failed and not (version.good or version.baked_anywhere):
-            continue  # it may be the new credential with a typing error beside it
-        was_used = version.id in left_ids or version is last_good
+    """Return the versions that are in use, or were left without a finished rotation."""
+    left_ids = _left_ids(target)
+    # One that has worked nowhere may be the new credential with a typing error beside it.
+    proven = (version for version in target.own if version.good or version.baked_anywhere)
+    return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
+
+
+def _left_ids(target: Target) -> set[str]:
+    """Return the ids of the versions that services had, and that no rotation has freed yet."""
+    last_good = next((version for version in target.mirrors if version.good), None)
+    had_ids = {entry.id for version in target.own for entry in version.replaces}
+    left_ids = set()
+    for version in target.mirrors:
         is_retired = version.leased.over if version.leased else version.unused
-        # A version of a former path, or one that a restore has lost, is never marked as unused.
-        awaits_mark = not is_retired and version in target.mirrors
-        if version.id in swarm.used_ids or (was_used and awaits_mark):
-            outgoing.append(version)
-    return tuple(outgoing)
+        if (version.id in had_ids or version is last_good) and not is_retired:
+            left_ids.add(version.id)
+    return left_ids | _left_since_adoption(last_good, target) if last_good else left_ids
+
+
+def _left_since_adoption(last_good: SecretVersion, target: Target) -> set[str]:
+    """Return the ids of the adopted versions that a deploy or `resume` may have replaced."""
+    if last_good.since and last_good.since.rotated:
+        return set()  # that rotation has named them
+    adopted_ids = {version.id for version in target.mirrors if version.adopted}
+    return adopted_ids.intersection(entry.id for entry in last_good.replaces)
 
 
 def _is_rotation_open(target: Target, context: Context) -> bool:

@@ -27,7 +27,7 @@ def freed_by(
     if labelled:
         recorded = [entry for entry in labelled.replaces if entry.id not in same]
         # The label cannot know what was adopted or rolled out after it was written.
-        further = [version for version in good if moment(version.good) > labelled.created]
+        further = [version for version in good if moment(version.good) > labelled.ours_since]
     else:
         recorded = []
         further = _retired_last(complete, good)
