@@ -82,7 +82,8 @@ def test_each_rotation_names_its_own_values_although_their_secrets_are_gone():
     assert freed(stack) == ["v3"]
 
 
-def test_a_rotation_that_overtakes_another_names_the_values_of_both():
+def test_a_version_that_is_overtaken_before_it_has_worked_is_not_named():
+    """It may hold the new password beside a wrong host."""
     stack = moved_in(pay="old")
     stack.write("p2")
     for _ in range(60):
@@ -91,7 +92,21 @@ def test_a_rotation_that_overtakes_another_names_the_values_of_both():
         if "db_v2" in stack.specs:
             break
     stack.rotate("p3")
-    assert freed(stack) == ["v2", FIRST, "db_v7"]
+    assert freed(stack) == [FIRST, "db_v7"]
+
+
+@pytest.mark.parametrize("is_patched", [False, True])
+def test_the_first_rotation_names_a_value_that_was_left_since_the_adoption(is_patched):
+    stack = moved_in(pay="old")
+    stack.ask("resume")
+    stack.cycles_come_to_rest()
+    assert "db_v7" not in stack.specs
+    if is_patched:
+        stack.rotate("p1", user="another field")
+    stack.rotate("p2")
+    assert freed(stack)[-2:] == [FIRST, "db_v7"]
+    stack.rotate("p3")
+    assert "db_v7" not in freed(stack)
 
 
 def test_no_hand_made_copy_of_the_new_value_is_named():
