@@ -278,9 +278,12 @@ class SwarmSide(ABC):
 class InMemory(SwarmSide):
     """The fake."""
 
-    def __init__(self, nodes: int = 1) -> None:
+    def __init__(self, nodes: int = 1, seed: str | None = None) -> None:
         self.fake = FakeSwarm(Clock(), nodes)
         super().__init__(cast("Swarm", self.fake))
+        if seed is not None:
+            self.fake.seed_races(seed)
+            self.prefix = "seeded-"  # a service's name is part of each draw
 
     def happened(self) -> list[Json]:
         return self.fake.happened()

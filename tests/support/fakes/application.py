@@ -20,7 +20,8 @@ class WithoutLogin(StrEnum):
 
     CRASHES = "crashes"
     UNHEALTHY = "unhealthy"  # its probes hang until their timeout
-    ONE_PROBE = "one-probe"  # the same after a first good probe; it exits with 0 when it is stopped
+    EXITS_0 = "exits-0"  # the same, and it exits with 0 when it is stopped
+    ONE_PROBE = "one-probe"  # as EXITS_0, after a first good probe
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,10 +45,12 @@ class Container:
 
     Attributes:
         works: Whether it serves requests, whatever its probes have shown.
+        has_completed: Whether it has exited with 0, whatever its task reports.
     """
 
     def __init__(self, application: Application, values: set[str], check: Json | None) -> None:
         self.works = False
+        self.has_completed = False
         self._application = application
         self._values = values
         self._check = check
@@ -60,6 +63,8 @@ class Container:
 
     def tick(self) -> tuple[str, str]:
         """Let a second pass; return the task's state and error."""
+        if self.has_completed:
+            return "complete", ""
         application = self._application
         self._age += 1
         has_started = self._age >= application.start
@@ -71,7 +76,9 @@ class Container:
         if self._age >= self._probe_at:
             self._probe(has_started)
         if self._check and self._failed_probes >= self._check["Retries"]:
-            if application.without_login == WithoutLogin.ONE_PROBE:
+            if application.without_login in (WithoutLogin.EXITS_0, WithoutLogin.ONE_PROBE):
+                self.works = False
+                self.has_completed = True
                 return "complete", ""
             return "failed", UNHEALTHY
         return ("running" if self._is_healthy else "starting"), ""

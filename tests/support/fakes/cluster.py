@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from enum import StrEnum
 from math import inf
 
 from tests.support.fakes.application import EXIT, Application, Container
+from tests.support.fakes.races import Races
 from tests.support.fakes.store import Clock, Json, Store, copied, is_global, secrets_of
 
 POISON = "poison"
@@ -26,6 +28,10 @@ FLAWED = "flawed"
 
 BROKEN_IMAGE = "broken"
 """An image whose tasks fail at once, whatever they hold."""
+
+LARGE_IMAGE = "large"
+PULL = 120
+"""An image, and the seconds for which tasks are ``preparing`` until their node has pulled it."""
 
 SLOW_START = 5.0
 """Seconds for which tasks of a slow service are ``starting``."""
@@ -91,6 +97,8 @@ class Cluster:
         self.containers: dict[str, Container] = {}
         self.given_up: set[str] = set()
         self.spec_versions: dict[str, int] = {}
+        self.races = Races()
+        self._pulled_for: Counter[str] = Counter()
         self._since: dict[str, float] = {}
         self._run_lengths: dict[str, float] = {}
         self._secrets_on_nodes: set[tuple[str, str]] = set()
@@ -201,7 +209,19 @@ class Cluster:
         elif task["DesiredState"] != "ready" and not self._is_starting(task):
             self._start_process(task)
 
+    def _awaits_image(self, task: Json) -> bool:
+        is_large = task["Spec"]["ContainerSpec"]["Image"] == LARGE_IMAGE
+        return is_large and self._pulled_for[task["NodeID"]] < PULL
+
+    def _pull(self, task: Json) -> None:
+        self._pulled_for[task["NodeID"]] += 1
+        if task["Status"]["State"] != "preparing":
+            self._set_status(task, "preparing")
+
     def _run_application(self, task: Json) -> None:
+        if self._awaits_image(task):
+            self._pull(task)
+            return
         if task["DesiredState"] == "ready":
             return
         spec = task["Spec"]["ContainerSpec"]
@@ -215,6 +235,10 @@ class Cluster:
             container = Container(application, self._contents(task), spec.get("Healthcheck"))
             self.containers[task["ID"]] = container
         state, error = self.containers[task["ID"]].tick()
+        # The agent takes an exit with 0 for a successful start, and may report that before the end.
+        was_never_healthy = (task["Status"]["State"], state) == ("starting", "complete")
+        if was_never_healthy and self.races.happens("reported as running", self._name(task)):
+            state = "running"
         if state != task["Status"]["State"]:
             self._set_status(task, state, error)
 

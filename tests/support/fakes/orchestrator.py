@@ -5,8 +5,13 @@ It imitates the engine's own, as far as ``UpdateStatus`` and the tasks show that
 - An *updater* brings the tasks of a service to one spec. Another spec supersedes it; the same spec
   written once more does not, and since every write clears ``UpdateStatus``, the updater then
   reports nothing. The tasks that a superseded one has created still start.
-- The next slot begins as soon as the previous slot's new task runs. A slot that has begun is
-  finished even if the update has been stopped by then.
+- An updater takes each outdated slot once, in any order. The next slot begins when the previous
+  slot's new task runs or has ended, and ``Delay`` has passed. A slot that has begun is finished
+  even if the update has been stopped by then.
+- Without a delay, the next slot may begin before the failure of the previous one is handled.
+- Once the last slot has begun, failures wait until it is finished. A task that is older than
+  ``Monitor`` by then no longer counts. Without a seed and a delay, the fake handles them at once.
+- A rollback at once refills the slots whose tasks are not restarted, and does not monitor those.
 - With ``start-first`` a task that fails before it runs leaves the old one of its slot alone.
 - An updater waits for the tasks that it has begun, however long: on a node that is down, for ever.
 - A restart waits for the policy's delay, unless the node was drained. An update does not wait.
@@ -34,24 +39,43 @@ class Updater:
     Attributes:
         spec: The target spec.
         config: The service's UpdateConfig, or its RollbackConfig in a rollback.
+        queue: The slots that it has yet to begin.
         waiting: Tasks that must run before another slot is begun, each with those that must end
             before it starts.
         made: All tasks that it has created, with the time at which each was seen to run.
+        failed: Those of them that have failed.
+        delays: The end of the delay after each finished slot, until it has passed.
         stopped: Whether it only finishes the slots that it has begun.
         watching: The start of the final monitoring period.
     """
 
     spec: Json
     config: Json
+    queue: list[int]
     waiting: dict[str, list[str]] = field(default_factory=dict)
     made: dict[str, float | None] = field(default_factory=dict)
+    failed: set[str] = field(default_factory=set)
+    delays: list[float] = field(default_factory=list)
     stopped: bool = False
     watching: float | None = None
 
     @property
     def monitor(self) -> float:
         """Seconds for which a failure of a new task counts."""
-        return float(self.config["Monitor"]) / _NANO
+        monitor = float(self.config["Monitor"]) / _NANO
+        if not self.queue and self.delay >= monitor:
+            return self.delay + 1  # or the last slot's failure would never count
+        return monitor
+
+    @property
+    def delay(self) -> float:
+        """Seconds for which it waits after each slot, also after the last."""
+        return float(self.config.get("Delay", 0)) / _NANO
+
+    @property
+    def under_way(self) -> int:
+        """The number of slots that count towards ``Parallelism``."""
+        return len(self.waiting) + len(self.delays)
 
     @property
     def start_first(self) -> bool:
@@ -114,6 +138,8 @@ class Orchestrator:
         if "ReplicatedJob" in service["Spec"]["Mode"]:
             self._run_job(service)
             return
+        if _state(service) == "rollback_started":
+            self._refill_dead_slots(service)
         if is_global(service):
             self._begin(service)
             self._fill_nodes(service)
@@ -153,6 +179,12 @@ class Orchestrator:
     def _fill_nodes(self, service: Json) -> None:
         for slot in sorted(self._cluster.slots_of_nodes() - self._cluster.slots(service).keys()):
             self._cluster.start(service, slot)
+
+    def _refill_dead_slots(self, service: Json) -> None:
+        for slot, tasks in self._cluster.slots(service).items():
+            has_no_node = is_global(service) and slot not in self._cluster.slots_of_nodes()
+            if tasks[0]["DesiredState"] == "shutdown" and not has_no_node:
+                self._cluster.start(service, slot)
 
     def _counts_an_attempt(self, service: Json, task: Json) -> bool:
         """Count the restart of a task; return False if it gets none."""
@@ -222,7 +254,8 @@ class Orchestrator:
         if updater:
             self._left_waiting |= self._updaters.pop(service["ID"]).waiting
         state = _state(service)
-        if not self._dirty_slots(service):
+        dirty = self._dirty_slots(service)
+        if not dirty:
             if state in _MOVING:
                 self._complete(service)
             return
@@ -231,7 +264,8 @@ class Orchestrator:
         config = service["Spec"][
             "RollbackConfig" if state == "rollback_started" else "UpdateConfig"
         ]
-        updater = Updater(spec=copied(service["Spec"]), config=dict(config))
+        queue = self._cluster.races.shuffled(dirty, service["Spec"]["Name"])
+        updater = Updater(spec=copied(service["Spec"]), config=dict(config), queue=queue)
         self._updaters[service["ID"]] = updater
         self._begin_slots(service, updater)
 
@@ -239,20 +273,28 @@ class Orchestrator:
         updater = self._updaters.get(service["ID"])
         if updater is None:
             return
-        for task_id in list(updater.waiting):
-            self._await(service, updater, task_id)
+        self._finish_slots(service, updater)
         if updater.stopped:
-            if not updater.waiting:
+            if not updater.under_way:
                 del self._updaters[service["ID"]]
             return
         self._begin_slots(service, updater)
         now = self._store.clock()
-        if updater.waiting or self._dirty_slots(service):
+        if updater.under_way:
             updater.watching = None
         elif updater.watching is None:
             updater.watching = now
         elif now - updater.watching >= updater.monitor:
             self._complete(service)
+
+    def _finish_slots(self, service: Json, updater: Updater) -> None:
+        updater.delays = [end for end in updater.delays if end > self._store.clock()]
+        for task_id in list(updater.waiting):
+            self._await(service, updater, task_id)
+
+    def _begin_delay(self, updater: Updater) -> None:
+        if updater.delay:
+            updater.delays.append(self._store.clock() + updater.delay)
 
     def _await(self, service: Json, updater: Updater, task_id: str) -> None:
         """Advance a new task that the updater waits for."""
@@ -265,16 +307,20 @@ class Orchestrator:
         elif task is None or ended(task) or _runs([task]):
             del updater.waiting[task_id]
             updater.made[task_id] = self._store.clock()
+            self._begin_delay(updater)
             if task and updater.start_first and _runs([task]):
                 self._shut_down_slot(service, task["Slot"], but=task_id)
 
     def _begin_slots(self, service: Json, updater: Updater) -> None:
         """Begin as many slots as may be under way at once."""
-        waited = [self._cluster.find(task_id) for task_id in updater.waiting]
-        busy = {task["Slot"] for task in waited if task}
-        dirty = [slot for slot in self._dirty_slots(service) if slot not in busy]
-        for slot in dirty:
-            if len(updater.waiting) < (updater.config["Parallelism"] or len(dirty)):
+        if updater.config["FailureAction"] == "continue":
+            # It returns to a slot whose new task has failed beside the old one. The engine leaves
+            # that to a further updater.
+            busy = {task["Slot"] for task in map(self._cluster.find, updater.waiting) if task}
+            updater.queue = [slot for slot in self._dirty_slots(service) if slot not in busy]
+        while updater.queue and updater.under_way < (updater.config["Parallelism"] or inf):
+            slot = updater.queue.pop(0)
+            if slot in self._dirty_slots(service):
                 self._begin_slot(service, updater, slot)
 
     def _begin_slot(self, service: Json, updater: Updater, slot: int) -> None:
@@ -283,6 +329,7 @@ class Orchestrator:
         if clean:  # an up-to-date task stays, and the others are shut down
             clean[0]["DesiredState"] = "running"
             self._shut_down_slot(service, slot, but=clean[0]["ID"])
+            self._begin_delay(updater)
         elif updater.start_first:
             task_id = self._cluster.start(service, slot)["ID"]
             updater.made[task_id], updater.waiting[task_id] = None, []
@@ -313,14 +360,13 @@ class Orchestrator:
     def _handle_failure(self, service: Json) -> None:
         """Pause an update, or roll it back, if one of its new tasks did not stay up."""
         updater = self._updaters.get(service["ID"])
-        if updater is None or updater.stopped:
+        if updater is None or updater.stopped or updater.config["FailureAction"] == "continue":
             return
-        failed = next((task_id for task_id in updater.made if self._failed(updater, task_id)), None)
-        if failed is None:
+        updater.failed.update(filter(self._has_failed, updater.made))
+        failed = self._monitored_failure(updater)
+        if failed is None or self._defers_failure(service, updater, failed):
             return
         action, state = updater.config["FailureAction"], _state(service)
-        if action == "continue":
-            return
         updater.stopped = True
         why = f"due to failure or early termination of task {failed}"
         if state == "rollback_started":
@@ -332,11 +378,32 @@ class Orchestrator:
             self._store.spec_versions[service["ID"]] += 1
             self.say(service, "rollback_started", f"update rolled back {why}")
 
-    def _failed(self, updater: Updater, task_id: str) -> bool:
+    def _defers_failure(self, service: Json, updater: Updater, task_id: str) -> bool:
+        """Do the work that comes before a failure; return whether some of it is still under way."""
+        if self._cluster.races.seed is None and not updater.delay:
+            return False
+        # One event tells the updater that a slot is finished, and that its task has failed.
+        is_race = task_id in updater.waiting and updater.queue
+        if is_race and self._cluster.races.happens("next slot", service["Spec"]["Name"]):
+            self._finish_slots(service, updater)
+            self._begin_slots(service, updater)
+        if updater.queue:
+            return False
+        self._finish_slots(service, updater)
+        return updater.under_way > 0
+
+    def _monitored_failure(self, updater: Updater) -> str | None:
+        """Return the first failed task that is still young enough to count."""
+        for task_id, ran in updater.made.items():
+            in_time = ran is None or self._store.clock() - ran <= updater.monitor
+            if in_time and task_id in updater.failed:
+                return task_id
+        return None
+
+    def _has_failed(self, task_id: str) -> bool:
         """Return whether a new task has failed, or was ended by a node that is drained."""
-        task, ran = self._cluster.find(task_id), updater.made[task_id]
-        in_time = ran is None or self._store.clock() - ran <= updater.monitor
-        if task is None or not in_time:
+        task = self._cluster.find(task_id)
+        if task is None:
             return False
         failed = task["Status"]["State"] in ("failed", "rejected", "complete")
         return failed or (ended(task) and self._cluster.must_leave(task))

@@ -368,6 +368,11 @@ class FakeSwarm:
         """Return whether a task of an ``Application`` gets requests, and can serve them."""
         return task["Status"]["State"] == "running" and self._cluster.containers[task["ID"]].works
 
+    def has_completed(self, task: Json) -> bool:
+        """Return whether a task's ``Application`` has exited with 0, whatever the task reports."""
+        container = self._cluster.containers.get(task["ID"])
+        return container is not None and container.has_completed
+
     @_changes
     def edit(self, service_id: str, change: Callable[[Json], None]) -> None:
         """Write a service as somebody else does."""
@@ -455,6 +460,10 @@ class FakeSwarm:
     def report_ended_tasks_again(self) -> None:
         """Rewrite the times of ended tasks, as an engine does that restarts."""
         self._cluster.report_ended_tasks_again()
+
+    def seed_races(self, seed: str | None) -> None:
+        """Let a seed decide the order of slots and the engine's races; see ``Races``."""
+        self._cluster.races.seed = seed
 
     def take_back_at_once(self) -> None:
         """Roll back failed updates before their failed tasks are replaced."""
