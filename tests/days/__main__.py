@@ -1,48 +1,82 @@
-"""Plays rows by their names, or draws them from a seed."""
+"""Plays rows by their names or draws them from a seed, or compares two saved runs."""
 
 from __future__ import annotations
 
 import argparse
+import json
 import sys
 import traceback
 from itertools import islice
 from multiprocessing import Pool
+from pathlib import Path
 
 from tests.days.accepted import unaccepted
+from tests.days.cases import NAMED
 from tests.days.day import play
 from tests.days.judge import Breach
-from tests.days.rows import Row, drawn
+from tests.days.outcomes import differences, outcome_of, summary
+from tests.days.rows import Row, covering_all_pairs, drawn
 
 
 def judged(row):
     try:
         record = play(row)
-        return row, unaccepted(record), record.timeline
+        return str(row), outcome_of(record), unaccepted(record), record.timeline
     except Exception:  # noqa: BLE001 - it fails this row, and the others are still played
-        return row, [Breach("an error", traceback.format_exc())], []
+        outcome = {"faults": row.faults, "result": "failed"}
+        return str(row), outcome, [Breach("an error", traceback.format_exc())], []
 
 
-def main():
+def rows_named(name):
+    if name == "cases":
+        return NAMED
+    return covering_all_pairs() if name == "pairs" else [Row.named(name)]
+
+
+def saved_run(path):
+    try:
+        return json.loads(Path(path).read_text())
+    except (OSError, ValueError) as error:
+        raise argparse.ArgumentTypeError(f"{path} is no saved run: {error}") from None
+
+
+def play_all(rows, *, shows_timelines):
+    """Return the outcomes by the rows' names. A failed row always prints its timeline."""
+    outcomes = {}
+    with Pool() as pool:
+        for name, outcome, breaches, timeline in pool.imap(judged, rows):
+            outcomes[name] = outcome
+            if breaches or shows_timelines:
+                print(f"--- {name}", *timeline, sep="\n")
+            for breach in breaches:
+                print(f"FAILED {name}: {breach.promise}: {breach.text}", flush=True)
+    return outcomes
+
+
+def main(arguments=None):
     parser = argparse.ArgumentParser(prog="python -m tests.days", description=__doc__)
-    parser.add_argument("rows", nargs="*", help="such as 3-tasks,wrong,deploys")
+    parser.add_argument("rows", nargs="*", help="such as 3-tasks,wrong,deploys; or cases, or pairs")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=1000)
-    options = parser.parse_args()
+    parser.add_argument("--save", type=Path, metavar="FILE", help="write each row's outcome")
+    parser.add_argument("--compare", type=saved_run, nargs=2, metavar=("BEFORE", "AFTER"))
+    options = parser.parse_args(arguments)
+    if options.compare:
+        before, after = options.compare
+        print(*differences(before, after), sep="\n")
+        return before != after
     try:
-        named = [Row.named(name) for name in options.rows]
-    except ValueError as error:
+        named = [row for name in options.rows for row in rows_named(name)]
+        if options.save:
+            options.save.touch()  # a wrong path must not show only after the run
+    except (ValueError, OSError) as error:
         parser.error(str(error))
     rows = named or list(islice(drawn(options.seed), options.count))
-    failed = []
-    with Pool() as pool:
-        for row, breaches, timeline in pool.imap(judged, rows):
-            if breaches or named:
-                print(f"--- {row}", *timeline, sep="\n")
-            for breach in breaches:
-                print(f"FAILED {row}: {breach.promise}: {breach.text}", flush=True)
-            if breaches:
-                failed.append(row)
-    print(*failed, f"{len(failed)} of {len(rows)} rows failed", sep="\n")
+    outcomes = play_all(rows, shows_timelines=len(rows) == len(options.rows))
+    if options.save:
+        options.save.write_text(json.dumps(outcomes) + "\n")
+    failed = [name for name, outcome in outcomes.items() if outcome["result"] == "failed"]
+    print(*failed, *summary(outcomes), f"{len(failed)} of {len(outcomes)} rows failed", sep="\n")
     return bool(failed)
 
 

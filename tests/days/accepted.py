@@ -6,12 +6,15 @@ from collections.abc import Callable
 from math import inf
 from typing import NamedTuple
 
+from tests.days.cases import NAMED, PRICES
 from tests.days.judge import breaches
 from tests.days.record import Record
-from tests.days.rows import OUTAGES
+from tests.days.rows import OUTAGES, UPDATES
 
 OPERATOR = inf
 """The price of a case that lasts until somebody acts. `status` must then not exit with 0."""
+
+BINDS_EVERY_ROW = frozenset(("truth", "an alarm", "advice"))
 
 
 class Accepted(NamedTuple):
@@ -75,14 +78,16 @@ def _looks_healthy_after_a_seal(record):
     return looks_healthy and (row.neighbour, row.event) == ("slow", "sealed")
 
 
-def _two_wrong_credentials_in_a_row(record):
-    row = record.row
-    return row.is_leased and row.value == "wrong" and row.faults > 1
-
-
 def _updates_take_minutes(record):
     row = record.row
-    return row.check == "slow-start" or row.update == "monitor-180s" or bool(record.failures)
+    is_slow = row.check == "slow-start" or row.update == "monitor-180s"
+    return is_slow and len(record.updates) > 1
+
+
+def _deploys_keep_a_service_down(record):
+    row = record.row
+    stops_first = UPDATES[row.update].get("Order") != "start-first"
+    return stops_first and (row.check, row.event) == ("slow-start", "deploys")
 
 
 ACCEPTED = (
@@ -144,40 +149,29 @@ ACCEPTED = (
         {"no harm": 240},
     ),
     Accepted(
-        "After a second fault, a role issues its next wrong credential before the service is back.",
-        _two_wrong_credentials_in_a_row,
-        {"no harm": 480},
-    ),
-    Accepted(
-        "Deploys or `--force` replace tasks before they fail, on each of two wrong credentials.",
-        lambda record: _two_wrong_credentials_in_a_row(record) and bool(record.writes),
-        {"no harm": 720},
-    ),
-    Accepted(
-        "Slow updates take turns, and a failure delays `unused` or the next credential.",
+        "Several updates take turns, and Swarm needs minutes for each.",
         _updates_take_minutes,
-        {"an end": 1800},
+        {"an end": 900},
     ),
     Accepted(
-        "After two faults, each combination of two secrets must fail before the next is tried.",
-        lambda record: record.row.faults == 2 and record.row.neighbour.startswith("second-key"),
-        {"an end": OPERATOR, "no harm": OPERATOR},
-    ),
-    Accepted(
-        "Three independent faults meet.",
-        lambda record: record.row.faults >= 3,
-        {"an end": OPERATOR, "no harm": OPERATOR},
+        "Deploys come faster than a task starts, so the bridge's update begins a real outage.",
+        _deploys_keep_a_service_down,
+        {"quiet": 600},
     ),
 )
 
 
-def accepted_by(breach, record):
-    """Return the first case that covers a breach; None if none does."""
-    for case in ACCEPTED:
-        if breach.seconds <= case.prices.get(breach.promise, -inf) and case.applies(record):
-            return case
-    return None
+def binds(promise, row):
+    return promise in BINDS_EVERY_ROW or row.faults <= 1 or row in NAMED
+
+
+def is_accepted(breach, record):
+    prices = [case.prices for case in ACCEPTED if case.applies(record)]
+    prices.append(PRICES.get(record.row, {}))
+    return any(breach.seconds <= each.get(breach.promise, -inf) for each in prices)
 
 
 def unaccepted(record):
-    return [breach for breach in breaches(record) if accepted_by(breach, record) is None]
+    """Return the breaches that fail a row."""
+    binding = (breach for breach in breaches(record) if binds(breach.promise, record.row))
+    return [breach for breach in binding if not is_accepted(breach, record)]

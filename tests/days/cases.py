@@ -1,5 +1,7 @@
 """The rows that each stand for one rule."""
 
+from tests.days.rows import Row
+
 CASES = {
     "scaling restarts no proof": "check-30-30-3,leak,scaling,after-10s",
     "another secret waits only for the bake": "check-30-10-10,unhealthy,second-key-revoked",
@@ -148,3 +150,19 @@ WITH_EXCEPTIONS = {
     ),
 }
 """Rows that may pay a price of ``accepted``, and fare far worse without their rule."""
+
+_BY_RULE = {rule: Row.named(name) for rule, name in (CASES | WITH_EXCEPTIONS).items()}
+NAMED = list(_BY_RULE.values())
+
+PRICES = {
+    # Each combination of two secrets must fail before the next is tried.
+    _BY_RULE["a reboot makes no worker"]: {"no harm": 660},
+    _BY_RULE["a kill makes no worker"]: {"no harm": 780, "an end": 360},
+    _BY_RULE["a rollback that Swarm undoes keeps no other secret from its try"]: {
+        "no harm": 1500,
+        "an end": 1200,
+    },
+    # Three slow starters recover from a long outage in turn.
+    _BY_RULE["a slot that Swarm has given up on is reported"]: {"an end": 1800},
+}
+"""The seconds by which single cases with several faults may miss a promise."""

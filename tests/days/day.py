@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from dataclasses import replace
 from functools import partial
 
 from bridge.errors import Exit
@@ -10,12 +11,13 @@ from bridge.model.advice.step import Command, Shell
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import State
 from bridge.operate.requests import Operator
+from bridge.report.status.exits import exit_code
 from tests.days.record import Record, Second, Task, Update
 from tests.days.rows import OUTAGES
 from tests.days.shown import Sidecar
 from tests.days.stack import SLOW_NEIGHBOUR, SLOW_TASKS, Stack
 from tests.support.fakes import Clock, FakeSwarm
-from tests.support.fakes.cluster import BROKEN_IMAGE
+from tests.support.fakes.cluster import BROKEN_IMAGE, PULL
 
 REPEATED = {"deploys": (Stack.deploy, 120), "scaling": (Stack.scale, 180)}
 ONCE = {"deploy": Stack.deploy, "force": Stack.force, "release": Stack.release, "kill": Stack.kill}
@@ -26,9 +28,10 @@ AFTERMATH = 130
 """Seconds for which a day goes on after the rotation and the events: one more deploy."""
 
 
-def play(row, *, checks_reuse=False):
-    """Return the record of a row's day."""
-    day = Day(row, Sidecar(row, checks_reuse=checks_reuse))
+def play(row, *, checks_reuse=False, has_races=True):
+    """Return the record of a row's day. Its name seeds Swarm's races."""
+    seed = str(row) if has_races else None
+    day = Day(row, Sidecar(row, checks_reuse=checks_reuse), seed)
     record = day.record
     day.run_until(record.deadline)
     # The promise is broken by now, and the rest of the day shows at which price.
@@ -38,13 +41,24 @@ def play(row, *, checks_reuse=False):
         if record.ended_at is None:
             day.follow_advice()
             day.run_until(day.at + OVERTIME)
+    if row.secret == "leak" and row.neighbour in ("broken", "slow") and record.replaced_at:
+        record.replaced_alone_at = _replaced_alone_at(row, seed, until=record.replaced_at)
     return record
+
+
+def _replaced_alone_at(row, seed, until):
+    """Play a day again without the neighbour, to tell its delay from that of the event."""
+    alone = replace(row, neighbour="alone")
+    day = Day(alone, Sidecar(alone, checks_reuse=False), seed)
+    while day.record.replaced_at is None and day.at < until:
+        day.pass_second()
+    return day.record.replaced_at
 
 
 class Day:
     """The values of a secret ``db`` are ``db1``, ``db2`` and so on."""
 
-    def __init__(self, row, bridge):
+    def __init__(self, row, bridge, seed=None):
         self.row = row
         self.bridge = bridge
         self.record = Record(row)
@@ -63,6 +77,8 @@ class Day:
         self._up_for = Counter()
         self._noted = {}
         self._start()
+        self.stack.swarm.seed_races(seed)
+        self.twin.swarm.seed_races(seed)
         self._plan_rotation()
         self._plan_event()
         self.record.deadline = self._disturbed_until + 900 + 2 * row.proof
@@ -142,7 +158,7 @@ class Day:
 
     def _plan_event(self):
         row, event = self.row, self.row.event
-        update = row.count * row.time_to_start
+        update = row.time_to_update
         after = {"after-10s": update + 10, "after-100s": update + 100}
         at = {"before": -3, "during": update // 2 + 1, **after}[row.begins]
         if event in OUTAGES:
@@ -153,6 +169,9 @@ class Day:
             self._plan(at, event, self._repeat)
         elif event in ONCE:
             self._plan(at, event, partial(self._on_both, ONCE[event]))
+        elif event == "slow-pull":
+            self._plan(at, event, partial(self._on_both, Stack.release_a_large_image))
+            self._disturbed_until = max(self._disturbed_until, at + row.count * PULL)
         elif event == "bad-release":
             self._plan(at, event, partial(self._on_both, Stack.release_a_bug))
             self._plan(at + 600, "it is corrected", partial(self._on_both, Stack.release))
@@ -291,8 +310,14 @@ class Day:
     def _observe(self, name):
         stack, twin = self.stack, self.twin
         tasks = tuple(
-            Task(t["ID"], t["Status"]["State"], stack.values_in(t["Spec"]), stack.swarm.works(t))
-            for t in stack.tasks(name)
+            Task(
+                id=task["ID"],
+                state=task["Status"]["State"],
+                values=stack.values_in(task["Spec"]),
+                works=stack.swarm.works(task),
+                has_exited=stack.swarm.has_completed(task),
+            )
+            for task in stack.tasks(name)
         )
         twin_tasks = twin.tasks(name)
         down_for = self._down_for[stack, name] - stack.row_of(name).time_to_start
@@ -308,11 +333,13 @@ class Day:
         states = (f"{'+'.join(t.values)} {'works' if t.works else t.state}" for t in tasks)
         self._note_change(name, ", ".join(sorted(states)) or "no task")
         self._note_change(f"twin of {name}", "works" if second.twin_works else "down")
+        self._note_change(f"alert for {name}", "on" if second.is_alerted else "off")
         self._let_operator_act(stack, name, second.runs)
         twin_runs = any(task["Status"]["State"] == "running" for task in twin_tasks)
         self._let_operator_act(twin, name, twin_runs)
 
     def _read_outputs(self):
+        self.record.exit_codes.append((self.at, exit_code(self.bridge.plan)))
         conditions = self.bridge.plan.conditions
         for each in conditions:
             self._note_change(f"status of {each.name}", f"{each.reason}: {each.message}")

@@ -1,4 +1,4 @@
-"""The five promises. They are judged from a day's record, without any of the bridge's code."""
+"""The six promises. They are judged from a day's record, without any of the bridge's code."""
 
 from __future__ import annotations
 
@@ -28,6 +28,8 @@ def breaches(record):
         an_end,
         an_alarm,
         isolation,
+        no_delayed_leak,
+        quiet,
     )
     return [breach for promise in promises for breach in promise(record)]
 
@@ -68,7 +70,7 @@ def no_harm(record):
     allowed = 120 + row.time_to_fail + row.time_to_start
     for name in _healthy_services(record):
         for outage in _outages(record.seconds[name], lambda second: second.works):
-            lost = sum(second.twin_works and not second.has_cause for second in outage)
+            lost = sum(s.twin_works and not s.has_cause and not s.pulls for s in outage)
             if lost > allowed:
                 text = f"from {outage[0].at}, {name} is down for {lost} s while its twin works"
                 yield Breach("no harm", text, lost - allowed)
@@ -117,7 +119,8 @@ def an_alarm(record):
     grace = record.row.time_to_start + 60
     for name, seconds in record.seconds.items():
         for outage in _outages(seconds, partial(_has_a_task, row=record.row)):
-            late = outage[grace:]
+            # A pull is part of a start.
+            late = [second for second in outage if not second.pulls][grace:]
             if silent := [second.at for second in late if second.status == 0 and not second.runs]:
                 yield Breach("an alarm", f"`status` exits with 0 at {silent}, and {name} is down")
             silent = [second.at for second in late if not second.is_alerted]
@@ -127,7 +130,9 @@ def an_alarm(record):
 
 def _has_a_task(second, row):
     """Without a health check, a task runs for a moment even if it is about to crash."""
-    return second.works if row.check == "no-check" else second.runs
+    if row.check == "no-check":
+        return second.works
+    return any(task.state == "running" and not task.has_exited for task in second.tasks)
 
 
 def isolation(record):
@@ -145,6 +150,23 @@ def isolation(record):
         if down and later[0].works and stays_down:
             text = f"at {update.at}, {update.service} loses its tasks as {down[0]} has"
             yield Breach("isolation", text)
+
+
+def no_delayed_leak(record):
+    if record.replaced_alone_at is None:
+        return
+    delay = record.replaced_at - record.replaced_alone_at
+    if delay > 60:
+        yield Breach("isolation", f"the neighbour keeps api on a leak for {delay} s", delay - 60)
+
+
+def quiet(record):
+    if record.row.faults:
+        return
+    for name, seconds in record.seconds.items():
+        if alerted := [second.at for second in seconds if second.is_alerted]:
+            text = f"from {alerted[0]}, the alert for {name} is on without a fault"
+            yield Breach("quiet", text, len(alerted))
 
 
 def _is_down_on_both(record, name, at):

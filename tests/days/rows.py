@@ -7,11 +7,13 @@ from dataclasses import asdict, dataclass, replace
 from itertools import combinations, islice
 from math import inf
 
+TASKS = {"1-task": 1, "2-tasks": 2, "3-tasks": 3, "global": 3}
 UPDATES = {
     "pause": {},
     "start-first": {"Order": "start-first", "FailureAction": "rollback"},
     "rollback": {"FailureAction": "rollback"},
     "monitor-180s": {"Monitor": 180 * 10**9},
+    "delay-10s": {"Order": "start-first", "FailureAction": "rollback", "Delay": 10 * 10**9},
 }
 RESTARTS = {"restarts": {}, "3-attempts": {"Condition": "on-failure", "MaxAttempts": 3}}
 CHECKS = {  # interval, timeout, retries
@@ -26,18 +28,18 @@ CONNECTIONS = {"no-pool": 0, "pool": inf, "pool-12m": 720}
 OUTAGES = {"away-15s": 15, "away-2m": 120, "away-9m": 540, "away-20m": 1200}
 
 DIMENSIONS = {
-    "tasks": ("1-task", "3-tasks", "global"),
+    "tasks": tuple(TASKS),
     "update": tuple(UPDATES),
     "restart": tuple(RESTARTS),
     "check": tuple(CHECKS),
-    "without_login": ("crashes", "unhealthy", "one-probe"),
+    "without_login": ("crashes", "unhealthy", "exits-0", "one-probe"),
     "connections": tuple(CONNECTIONS),
     "secret": ("alias", "no-alias", "role", "leak"),
     "value": ("good", "wrong", "revoked"),
     "neighbour": ("alone", "shared", "broken", "slow", "second-key", "second-key-revoked"),
     "event": (
-        *("calm", *OUTAGES, "deploy", "deploys", "scaling", "force", "release", "bad-release"),
-        *("kill", "reboot", "new-leader", "sealed"),
+        *("calm", *OUTAGES, "deploy", "deploys", "scaling", "force", "release", "slow-pull"),
+        *("bad-release", "kill", "reboot", "new-leader", "sealed"),
     ),
     "begins": ("before", "during", "after-10s", "after-100s"),
     "operator": ("waits", "forces", "redeploys"),
@@ -100,7 +102,13 @@ class Row:
 
     @property
     def count(self):
-        return 1 if self.tasks == "1-task" else 3
+        return TASKS[self.tasks]
+
+    @property
+    def time_to_update(self):
+        """Seconds from a good update until its last task works."""
+        delay = UPDATES[self.update].get("Delay", 0) // 10**9
+        return self.count * self.time_to_start + (self.count - 1) * delay
 
     @property
     def time_to_start(self):

@@ -9,7 +9,7 @@ from bridge.errors import SwarmRefused
 from bridge.model.content.payload import Concealed
 from tests.days.rows import CHECKS, CONNECTIONS, RESTARTS, SLOW_START, START_PERIOD, UPDATES, Row
 from tests.support.fakes.application import Application, WithoutLogin
-from tests.support.fakes.cluster import BROKEN_IMAGE
+from tests.support.fakes.cluster import BROKEN_IMAGE, LARGE_IMAGE
 from tests.support.fakes.store import count_of, forced, references, secrets_of, with_count
 
 NANO = 10**9
@@ -110,6 +110,10 @@ class Stack:
 
     def release(self):
         self.images["api"] = "second"
+        self.deploy()
+
+    def release_a_large_image(self):
+        self.images["api"] = LARGE_IMAGE
         self.deploy()
 
     def release_a_bug(self):

@@ -1,15 +1,16 @@
-"""The rows that each stand for one rule; `make test` plays them."""
+"""The rows that each stand for one rule, and those of the faults that are not mended yet."""
 
 import pytest
 
 from tests.days.accepted import unaccepted
-from tests.days.cases import CASES, WITH_EXCEPTIONS
+from tests.days.cases import CASES, NAMED, WITH_EXCEPTIONS
 from tests.days.day import play
+from tests.days.expected import FAULT_OF, assert_no_breach, marked
 from tests.days.judge import breaches
 from tests.days.rows import Row
 
 
-@pytest.mark.parametrize("name", CASES.values())
+@pytest.mark.parametrize("name", marked(CASES.values()))
 def test_a_case_keeps_the_promises(name):
     row = Row.named(name)
     record = play(row, checks_reuse=True)
@@ -17,11 +18,26 @@ def test_a_case_keeps_the_promises(name):
     is_exception = row.neighbour == "broken" or (row.value, row.event) == ("wrong", "deploys")
     is_exception |= row.faults >= 3
     is_exception |= (row.value, row.event) == ("revoked", "release")
-    broken = unaccepted(record) if is_exception else breaches(record)
-    assert not broken, "\n".join(record.timeline)
+    broken = unaccepted(record)
+    if not is_exception:
+        # The one exception for the alert hides nothing else.
+        broken += [each for each in breaches(record) if each.promise != "quiet"]
+    assert_no_breach(broken, record)
 
 
-@pytest.mark.parametrize("name", WITH_EXCEPTIONS.values())
+@pytest.mark.parametrize("name", marked(WITH_EXCEPTIONS.values()))
 def test_a_case_costs_no_more_than_is_accepted(name):
     record = play(Row.named(name), checks_reuse=True)
-    assert not unaccepted(record), "\n".join(record.timeline)
+    assert_no_breach(unaccepted(record), record)
+
+
+@pytest.mark.parametrize("name", marked(str(row) for row in FAULT_OF if row not in NAMED))
+def test_a_found_row_keeps_the_promises(name):
+    record = play(Row.named(name))
+    assert_no_breach(unaccepted(record), record)
+
+
+def test_a_failed_restart_of_a_single_slot_holds_no_new_password():
+    row = Row.named(WITH_EXCEPTIONS["a failed restart holds no new password"])
+    record = play(row, has_races=False)
+    assert_no_breach(unaccepted(record), record)

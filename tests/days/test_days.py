@@ -1,20 +1,22 @@
-"""The rows that cover all pairs of values; `make test-models` plays them."""
+"""The rows that cover all pairs of values."""
 
 from itertools import islice
 
 import pytest
 
-from tests.days.accepted import ACCEPTED, unaccepted
+from tests.days.accepted import ACCEPTED, BINDS_EVERY_ROW, unaccepted
+from tests.days.cases import PRICES
 from tests.days.day import play
+from tests.days.expected import assert_no_breach, marked
 from tests.days.rows import Row, covering_all_pairs, drawn, pairs_in
 
 PAIRS = covering_all_pairs()
 
 
-@pytest.mark.parametrize("row", PAIRS, ids=str)
-def test_a_row_keeps_the_promises(row):
-    record = play(row)
-    assert not unaccepted(record), "\n".join(record.timeline)
+@pytest.mark.parametrize("name", marked(map(str, PAIRS)))
+def test_a_row_keeps_the_promises(name):
+    record = play(Row.named(name))
+    assert_no_breach(unaccepted(record), record)
 
 
 def test_the_rows_cover_all_pairs():
@@ -27,4 +29,5 @@ def test_each_row_is_found_by_its_name():
 
 
 def test_no_false_success_and_no_useless_advice_is_accepted():
-    assert not any(case.prices.keys() & {"truth", "advice"} for case in ACCEPTED)
+    for prices in (*(case.prices for case in ACCEPTED), *PRICES.values()):
+        assert BINDS_EVERY_ROW.isdisjoint(prices)
