@@ -58,6 +58,7 @@ class Team:
         self.file = site.manager.home / "shop.yml"
         self.done = []
         """Parts of the commands that no output may advise any more."""
+        self.needless_advice = []
         self._run = site.sh
         site.sh = self.sh
         (self.example,) = yaml_blocks(sections(PAGE)[""])
@@ -70,7 +71,9 @@ class Team:
         output = self._run(script, code)
         assert self.canary not in output
         assert self.site.vault.token not in output
-        assert [step for step in self.done if step in " ".join(output.split())] == []
+        # `deploy` shows the edits of the configuration as a diff.
+        messages = re.sub(r"(?m)^@@.*\n(?:[-+ ].*\n)*", "", output)
+        self.needless_advice += [(script, step) for step in self.done if step in messages]
         return output
 
     def _runnable(self, text):
@@ -229,7 +232,7 @@ def _first_days(site):
 
 
 def test_the_first_days(site):
-    _first_days(site(1))
+    assert _first_days(site(1)).needless_advice == []
 
 
 @pytest.mark.acceptance
@@ -240,3 +243,4 @@ def test_the_whole_week_with_a_worker_node(site):
     team.publish_the_page()
     team.rotate("third")
     team.leave()
+    assert team.needless_advice == []
