@@ -214,7 +214,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         assert new.strip() not in _running_images(site)
         _begin_a_bake(site)
         slow = _task_of(site, "slow")
-        site.sh(instead(steps, {"make image\n": ""}))
+        site.sh(re.sub(r"make image.*\n", "", steps))
         eventually(lambda: _running_images(site) == {new.strip()})
         assert not _is_good(site, "slow_key_v2")  # the new release has to finish this bake
 
