@@ -124,7 +124,7 @@ def _awaits_proof(
     if newest == aliases.held or newest.good or newest.quarantined or not all_have_it:
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
-    message = f"the alias {names} does not have {newest.name} yet"
+    message = f"the alias {names} does not have {newest.name.short} yet"
     if untried := untried_by(newest, target.secret, context.swarm):
         message += f": no task of {', '.join(untried)} has tried it"
         return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message)
@@ -301,7 +301,7 @@ class _Switch:
         secret = self._target.secret
         created = (*self._aliases.missing, *((alias.file, alias.name) for alias in outdated))
         names = ", ".join((*(name for _, name in created), *(alias.name for alias in unchanged)))
-        why = f"the alias {names} gets {version.name.spelled()}"
+        why = f"the alias {names} gets {version.name.docker_name or version.name.spelled()}"
         action = SwitchAlias(
             secret=secret.name,
             version=version,
@@ -322,7 +322,7 @@ class _Switch:
     def _hold(self, why: str, *, waits: bool) -> Hold:
         secret = self._target.secret
         names = ", ".join(name for _, name in secret.aliases)
-        message = f"the alias {names} does not have {self._version.name} yet: {why}"
+        message = f"the alias {names} does not have {self._version.name.short} yet: {why}"
         if self._version.identity.by_hand:  # it has no number, and Docker gives no value back
             hand_made = self._version.docker_name
             message = f"the alias {names} cannot get the value of the hand-made {hand_made}: {why}"
