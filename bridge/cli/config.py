@@ -159,8 +159,9 @@ def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
             "A service listed in `services` gets its file back after a deploy that takes it away;"
             " with --no-services the stack files decide."
         )
-    yield "Next: correct each `kv`, write the values in use to Vault, and include the entries."
-    yield "Extend the policy, and run `vault-bridge adopt` before a running bridge reads them."
+    yield "Next: correct each `kv`, and include the entries."
+    yield "Write the values in use to Vault with `vault-bridge adopt --copy`."
+    yield "Extend the policy, and run `vault-bridge adopt` before a bridge reads the entries."
     if result.edits:
         yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
         yield "Keep the keys that it has, since a key is the file's default name in the container:"
