@@ -143,7 +143,8 @@ class Model(Claims, Withdrawals):
             observed = self.former.swarm.mirror_by_id[version.id]
             if version.good or is_rollback or observed.rolled(service_id):
                 continue
-            if observed.failed and self.has_not_recovered(service_id):
+            is_another_try = observed.failed or service_id in observed.asides
+            if is_another_try and self.has_not_recovered(service_id):
                 continue  # in an outage, another try of a version waits for no wave
             for other in view.services:
                 if is_job(self.swarm.service(other.id)["Spec"]):
