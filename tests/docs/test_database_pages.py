@@ -204,3 +204,33 @@ def _remaining_ttl(scene: Scene, lease: str) -> float:
         return 0.0
     answer = scene.vault.put("sys/leases/lookup", lease_id=lease)
     return float(answer["data"]["ttl"])
+
+
+def _without_lines(file, start):
+    lines = file.read_text().splitlines(keepends=True)
+    file.write_text("".join(line for line in lines if not line.startswith(start)))
+
+
+@pytest.mark.acceptance
+def test_nothing_is_left_of_the_former_password(quick, clean):
+    with closing(Reader(quick, clean, "shop_dsn", "shop")) as reader:
+        listed = {"alias: true}": "alias: true, services: {shop_api: {}}}"}
+        quick.config.write_text(instead(quick.config.read_text(), listed))
+        reader.follow(script_of(_DYNAMIC, *steps(_DYNAMIC)))
+        reader.close()
+
+        stack = quick.folder / "shop.yml"
+        stack.write_text(instead(stack.read_text(), {"[db_password, ": "["}))
+        for file in (stack, quick.config):
+            _without_lines(file, "  db_password:")
+        deploy, remove = blocks(sections(_DYNAMIC)["Remove the former entry"])
+        reader.follow(deploy)
+        eventually(
+            lambda: "update completed" in reader.follow("docker service inspect --pretty shop_api")
+        )
+        tasks = {task["ID"] for task in quick.engine.tasks("shop_api")}
+        reader.follow(remove)
+
+        eventually(lambda: "db_password" not in reader.follow("docker secret ls"))
+        assert list(quick.engine.references("shop_api")) == ["shop_dsn"]
+        assert {task["ID"] for task in quick.engine.tasks("shop_api")} == tasks
