@@ -45,7 +45,7 @@ class Sidecar(Bench):
     """The bridge of one row.
 
     Args:
-        checks_reuse: Whether each reused result is also computed anew, which doubles the time.
+        checks_reuse: Whether each reused result is also computed anew.
     """
 
     settings = at_rest(SETTINGS)
