@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import chain
 
 from bridge import encode
 from bridge.decide.status.advice_facts import with_failed_correction
+from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.swarm.view import grouped
@@ -50,11 +51,6 @@ class _Message:
         if self.state == State.SYNCED:
             return self.secret.state == State.SYNCED and self.reason == self.secret.reason
         return self.text != NOT_ASKED.message
-
-    @property
-    def topic(self) -> tuple[str, Reason]:
-        """The key of the messages that share one list of steps."""
-        return self.secret.name, self.secret.reason
 
     @property
     def cause(self) -> tuple[str, Reason, State]:
@@ -126,24 +122,25 @@ def _hidden_put_backs(condition: Condition) -> Iterator[_Message]:
     """Yield the warning of a file that the bridge has put back, if another finding outranks it."""
     reason = Reason.STALE_DEPLOY
     # Only a deploy that took a file away has steps of its own.
-    if condition.innermost == reason or all(own.reason != reason for own in condition.own_steps):
+    names = {own.service for own in condition.own_steps if own.reason == reason}
+    text = next((each.message for each in condition.outranked if each.reason == reason), None)
+    if text is None or not names or condition.innermost == reason:
         return
-    for finding in condition.outranked:
-        if finding.reason == reason:
-            warned = replace(
-                condition, state=State.SYNCED, reason=reason, cause=None, lost=False, deadline=None
-            )
-            yield _Message(warned, (), finding.message, reason, State.SYNCED)
+    listed = [s.name for s in condition.services if s.name in names and s.asked_by == AskedBy.FILE]
+    if listed:  # the secret's one list of steps belongs to the other finding
+        edit = f"remove {few(listed)} from the `services` of {condition.name}"
+        text += f". To take it away for good, first {edit} or remove that entry"
+    yield _Message(condition, (), text, reason, State.SYNCED)
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
-    by_topic = grouped((m.topic, m) for m in messages if m.needs_somebody)
-    leading = {topic: min(own, key=_distance_from_cause) for topic, own in by_topic.items()}
+    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_somebody)
+    leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
     by_cause = grouped((message.cause, message) for message in messages)
     for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
-        yield from _step_lines([m.secret for m in alike if leading.get(m.topic) is m], layout)
+        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m], layout)
 
 
 def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
