@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 
 from bridge.decide.rollout.records import changed_at
 from bridge.decide.status.lost_tasks import reason_and_message
@@ -85,4 +86,10 @@ def task_counts(
     version_ids = service.secret_ids.intersection(version.id for version in versions)
     tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids else ()
     ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
-    return ready, service.desired_tasks
+    return _shared_counts(ready, service.desired_tasks)
+
+
+@lru_cache(maxsize=1024)
+def _shared_counts(ready: int, desired: int) -> tuple[int, int]:
+    """Return one shared pair, since thousands of conditions have the same few counts."""
+    return ready, desired
