@@ -14,9 +14,12 @@ from tests.days.rows import Row
 
 
 class Fault(NamedTuple):
+    """A fault, the rows that show it for each commit, and those among the pairs that meet it."""
+
     cause: str
     promises: set[str]
     rows: tuple[str, ...]
+    in_pairs: tuple[str, ...] = ()
 
 
 FAULTS = (
@@ -32,8 +35,8 @@ FAULTS = (
     Fault(
         "The replacement of a leaked credential waits behind an unrelated slow rollout.",
         {"isolation"},
-        (
-            "leak,slow",
+        ("leak,slow",),
+        in_pairs=(
             "global,start-first,3-attempts,leak,slow,slow-pull,during,forces",
             "2-tasks,rollback,3-attempts,check-10-5-3,pool-12m,leak,wrong,slow,new-leader,during,redeploys",
             "delay-10s,check-30-10-10,unhealthy,pool,leak,wrong,slow,scaling,redeploys",
@@ -52,9 +55,21 @@ FAULTS = (
         {"an end"},
         ("3-tasks,check-30-10-10,pool,revoked,slow,force,during,forces",),
     ),
+    Fault(
+        "Services wait for their turn on a revoked credential, after their tasks have exited with"
+        " 0. Once `--force` restarts them, `status` exits with 0 although they still have no task.",
+        {"an alarm"},
+        ("global,monitor-180s,slow-start,exits-0,role,revoked,shared,new-leader,during,forces",),
+    ),
+    Fault(
+        "The critical alert ends before a task is up, when a deploy and the bridge's next update"
+        " have replaced the tasks that were starting.",
+        {"an alarm"},
+        ("start-first,3-attempts,slow-start,exits-0,wrong,second-key-revoked,deploys,after-10s",),
+    ),
 )
 
-FAULT_OF = {Row.named(name): fault for fault in FAULTS for name in fault.rows}
+FAULT_OF = {Row.named(name): fault for fault in FAULTS for name in fault.rows + fault.in_pairs}
 
 
 class ExpectedBreach(AssertionError):

@@ -5,9 +5,11 @@ import pytest
 from tests.days.accepted import unaccepted
 from tests.days.cases import CASES, NAMED, WITH_EXCEPTIONS
 from tests.days.day import play
-from tests.days.expected import FAULT_OF, assert_no_breach, marked
+from tests.days.expected import FAULTS, assert_no_breach, marked
 from tests.days.judge import breaches
 from tests.days.rows import Row
+
+FOUND = [name for fault in FAULTS for name in fault.rows if Row.named(name) not in NAMED]
 
 
 @pytest.mark.parametrize("name", marked(CASES.values()))
@@ -31,7 +33,7 @@ def test_a_case_costs_no_more_than_is_accepted(name):
     assert_no_breach(unaccepted(record), record)
 
 
-@pytest.mark.parametrize("name", marked(str(row) for row in FAULT_OF if row not in NAMED))
+@pytest.mark.parametrize("name", marked(FOUND))
 def test_a_found_row_keeps_the_promises(name):
     record = play(Row.named(name))
     assert_no_breach(unaccepted(record), record)
