@@ -110,6 +110,7 @@ def test_without_lists_the_stack_file_decides(lab):
     assert {secret["reason"] for secret in lab.status().values()} == {"UpToDate"}
 
 
+@pytest.mark.drift("takes the secret, or one of its `files`, from a listed service")
 def test_status_says_that_a_list_has_put_files_back(lab):
     """``db`` is its own alias, and ``pay`` is held on an older version."""
     shop = Shop(lab, api=("db", "key_v3"), pay=("key_v2",))
@@ -151,3 +152,38 @@ def test_status_says_that_one_of_several_files_was_put_back(lab):
     lab.sync()
     assert lab.swarm.references(api) == references
     assert lab.status()["db"]["reason"] == "StaleDeploy"
+
+
+@pytest.mark.drift(
+    "gives the file's name to another secret",
+    "changes the file's name, owner or mode",
+    "removes a listed service",
+)
+def test_other_deploys_stand_once_the_lists_are_removed_as_advised(lab):
+    shop = Shop(lab, api=("db_v1",), pay=("key_v1",), mail=("smtp_v1",))
+    for service in shop.services.values():
+        service["deploy"]["replicas"] = 0
+    shop.deploy()
+    shop.convert()
+    lab.cli("adopt")
+    lab.sync()
+
+    other = lab.name("other")
+    lab.swarm.create_secret(other, lab.canary().encode())
+    shop.secrets[lab.name("db_v1")]["name"] = other
+    shop.services["pay"]["secrets"][0]["uid"] = "71"
+    del shop.services["mail"]
+    shop.deploy()
+    lab.cli("sync", code=3)
+    reasons = {"db": "TargetTaken", "key": "FieldsChanged", "smtp": "ServiceMissing"}
+    status = lab.status(code=3)
+    for name, reason in reasons.items():
+        assert [service["reason"] for service in status[name]["services"]] == [reason]
+        assert "`services`" in lab.cli("status", lab.name(name), code=None)
+        del shop.entries[lab.name(name)]["services"]
+
+    shop.include()
+    lab.sync()
+    assert lab.swarm.references(lab.name("shop_api")) == {lab.name("db_v1"): other}
+    assert shop.files("pay")[lab.name("key_v1")]["UID"] == "71"
+    assert {secret["reason"] for secret in lab.status().values()} == {"UpToDate"}

@@ -9,7 +9,7 @@ from itertools import chain
 from bridge import encode
 from bridge.decide.status.advice_facts import with_failed_correction
 from bridge.model.configuration.desired import AskedBy
-from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.vault.view import NOT_ASKED
@@ -176,6 +176,13 @@ def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> It
             yield _Message(secret, (), hold.message, hold.reason, State.HELD)
 
 
+def _text_of(service: ServiceCondition) -> str:
+    if service.reason == Reason.FIELDS_CHANGED and service.asked_by == AskedBy.FILE:
+        # The secret is up to date, so no step says that a list is about to undo a deploy.
+        return f"{service.message}. To keep the present fields, edit the entry's `services`"
+    return service.message
+
+
 def _messages(condition: Condition) -> Iterator[_Message]:
     reason = condition.reason
     service_messages = {service.message_with_name for service in condition.services}
@@ -186,7 +193,7 @@ def _messages(condition: Condition) -> Iterator[_Message]:
     reported = (
         s for s in condition.services if s.message and not (has_own_message and s.reason == reason)
     )
-    for cause, alike in grouped(((s.message, s.reason, s.state), s) for s in reported).items():
+    for cause, alike in grouped(((_text_of(s), s.reason, s.state), s) for s in reported).items():
         names = tuple(service.name for service in alike)
         yield _Message(condition, names, *cause, names_services=alike[0].is_named)
     hidden = ((s.hidden_failure, s.name) for s in condition.services if s.hidden_failure)
