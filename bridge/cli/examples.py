@@ -163,8 +163,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "adopt": {
         "Copy the values that services use to Vault": "vault-bridge adopt --copy",
-        "Show which hand-made Docker secrets would be adopted": "vault-bridge adopt --dry-run",
-        "Adopt those of one secret, and wait until it is done": (
+        "Adopt the hand-made Docker secrets of one entry, and wait until it is done": (
             "vault-bridge adopt db_password --wait"
         ),
     },
