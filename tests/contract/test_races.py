@@ -114,8 +114,6 @@ def test_the_failure_of_the_last_slot_waits_for_its_delay(side):
 
 def test_a_rollback_refills_a_dead_slot_without_monitoring_it(side):
     """The slot's last task has the spec to which the service returns."""
-    if isinstance(side, InMemory):
-        side.fake.seed_races("any")
     side.secret(POISON)
     service = side.deploy_exiting("api", POISON, {"Condition": "none"})
     side.until(lambda: [task["DesiredState"] for task in side.tasks(service)] == ["shutdown"])

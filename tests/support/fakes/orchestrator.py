@@ -12,7 +12,6 @@ It imitates the engine's own, as far as ``UpdateStatus`` and the tasks show that
 - Once the last slot has begun, failures wait until it is finished. A task that is older than
   ``Monitor`` by then no longer counts. Without a seed and a delay, the fake handles them at once.
 - A rollback at once refills the slots whose tasks are not restarted, and does not monitor those.
-  The fake does so only with a seed.
 - With ``start-first`` a task that fails before it runs leaves the old one of its slot alone.
 - An updater waits for the tasks that it has begun, however long: on a node that is down, for ever.
 - A restart waits for the policy's delay, unless the node was drained. An update does not wait.
@@ -139,7 +138,7 @@ class Orchestrator:
         if "ReplicatedJob" in service["Spec"]["Mode"]:
             self._run_job(service)
             return
-        if _state(service) == "rollback_started" and self._cluster.races.seed is not None:
+        if _state(service) == "rollback_started":
             self._refill_dead_slots(service)
         if is_global(service):
             self._begin(service)
