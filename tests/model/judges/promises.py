@@ -170,12 +170,12 @@ class Promises(CrashLoops):
         return self._undoes_a_failed_update(self.swarm.service(service_id), before, after)
 
     def _is_repair(self, service_id: str, before: frozenset[str], after: frozenset[str]) -> bool:
-        """Return whether an update replaces a lost file or value, or repeats a try in an outage."""
+        """Return whether an update replaces a lost or leaked value, or is a try in an outage."""
         versions = self.look().mirror_by_id
         for left in map(versions.get, before - after):
             if left is None or left.removed or left.declared_unused or self.has_ended(left):
                 return True
-            if left.leased and left.leased.over:
+            if left.leased and (left.leased.over or left.leased.at_once):
                 return True
         for new in (versions[i] for i in after - before):
             own = self.look().mirrors_of("default", new.secret)
