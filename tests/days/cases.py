@@ -5,6 +5,10 @@ from tests.days.rows import Row
 CASES = {
     "scaling restarts no proof": "check-30-30-3,leak,scaling,after-10s",
     "another secret waits only for the bake": "check-30-10-10,unhealthy,second-key-revoked",
+    "a rollback that is starting acquits nothing": (
+        "2-tasks,3-attempts,check-10-5-3,one-probe,wrong"
+    ),
+    "a leak waits behind no slow rollout": "leak,slow",
     "short lives do not add up": "check-30-30-3,one-probe,wrong,deploys",
     "deploys let a good value be proved": "check-30-10-10,deploys",
     "a restart of the database only restarts the proof": "check-30-30-3,away-15s,after-100s",

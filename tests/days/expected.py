@@ -14,36 +14,12 @@ from tests.days.rows import Row
 
 
 class Fault(NamedTuple):
-    """A fault, the rows that show it for each commit, and those among the pairs that meet it."""
-
     cause: str
     promises: set[str]
     rows: tuple[str, ...]
-    in_pairs: tuple[str, ...] = ()
 
 
 FAULTS = (
-    Fault(
-        "A wrong value is acquitted and rolled out again. Its rollback has begun with another slot"
-        " than the one whose task has exited, so the bridge takes Swarm to have given up.",
-        {"one try", "no harm"},
-        (
-            "2-tasks,3-attempts,check-10-5-3,one-probe,wrong",
-            "2-tasks,3-attempts,check-30-30-3,one-probe,wrong",
-        ),
-    ),
-    Fault(
-        "The replacement of a leaked credential waits behind an unrelated slow rollout.",
-        {"isolation"},
-        ("leak,slow",),
-        in_pairs=(
-            "global,start-first,3-attempts,leak,slow,slow-pull,during,forces",
-            "2-tasks,rollback,3-attempts,check-10-5-3,pool-12m,leak,wrong,slow,new-leader,during,redeploys",
-            "delay-10s,check-30-10-10,unhealthy,pool,leak,wrong,slow,scaling,redeploys",
-            "global,delay-10s,check-10-5-3,pool,leak,wrong,slow,deploy,after-10s,redeploys",
-            "2-tasks,monitor-180s,pool-12m,leak,wrong,slow,force,after-100s,forces",
-        ),
-    ),
     Fault(
         "The critical alert takes the pull of an image for a start that is late.",
         {"quiet"},
@@ -69,7 +45,7 @@ FAULTS = (
     ),
 )
 
-FAULT_OF = {Row.named(name): fault for fault in FAULTS for name in fault.rows + fault.in_pairs}
+FAULT_OF = {Row.named(name): fault for fault in FAULTS for name in fault.rows}
 
 
 class ExpectedBreach(AssertionError):

@@ -116,6 +116,45 @@ def test_an_autoscaler_does_not_keep_a_leaked_user(lab, leased_database):
     assert not bridge.lines("rolling_back")
 
 
+def test_a_leak_waits_behind_no_slow_rollout(lab, leased_database):
+    lab.rotate("key")
+    lab.secret("key", {"slow": {}})
+    leased = leased_database(rollout={"max_in_flight": 1, "timeout": "1h"})
+    lab.service("api", replicas=1)
+    lab.service("slow", replicas=2)
+    lab.sync()
+    leaked = leased.credential()
+    docker(lab.swarm, "service", "update", "--detach", "--update-delay=1h", lab.name("slow"))
+    bridge = lab.start()
+    lab.rotate("key")
+    bridge.wait_for("rolling", service=lab.name("slow"))
+    lab.cli("rotate", lab.name("db"), "--now", "--wait=ended", "--timeout=90s")
+    assert not leased.can_login(leaked)
+    assert lab.swarm.service(lab.name("slow"))["UpdateStatus"]["State"] == "updating"
+
+
+def test_a_wrong_value_is_not_acquitted_while_its_rollback_starts(lab):
+    """Swarm rolls the slots back in any order, so each service meets that case by chance."""
+    deploy = {"replicas": 2, "restart_policy": {"condition": "on-failure"}}
+    probe = f"mkdir /tmp/probed || {{ {LOGIN}; }}"
+    names = ("api", "jobs", "mail", "web")
+    services = {
+        name: service(
+            STAYS, secrets=[name], probe=probe, deploy=deploy, interval="5s", timeout="5s"
+        )
+        for name in names
+    }
+    shop = Shop(lab, **services)
+    for name in names:
+        lab.vault.write(lab.mount, name, password="poison")
+    eventually(lambda: len(shop.bridge.lines("rolling_back")) >= len(names), 600)
+    time.sleep(100)  # a further try would follow a minute after the rollback
+    rolled = [line["service"] for line in shop.bridge.lines("rolling") if line["version"] == 2]
+    assert sorted(rolled) == list(map(shop.name, names))
+    for name in names:
+        assert lab.swarm.read(shop.name(name), name) == [shop.first[name]] * 2
+
+
 def test_a_second_key_waits_only_for_the_bake(lab):
     check = {"probe": LOGIN, "interval": "30s", "timeout": "10s", "retries": 10}
     shop = Shop(lab, api=service(STAYS, secrets=("key", "other"), **check))

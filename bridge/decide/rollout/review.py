@@ -93,7 +93,9 @@ def _has_failed_in(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout)
     history = rollout.history
     if mark.tries and not rollout.service.has_frame(mark.tries.frame):
         return False
-    if history.is_down() and history.has_given_up():
+    # A rollback may begin with another slot than the one that Swarm has given up on.
+    is_starting = any(task.live and not task.ending for task in tasks)
+    if history.is_down() and history.has_given_up() and not is_starting:
         return True  # no later task will ever show it
     releases = {task.release for task in history.tasks if not task.ending}
     return any(task in tasks and task.release in releases for task in history.ended(FAILED_RUNS))

@@ -1,7 +1,7 @@
 """Orders the admitted updates, and sends as many as ``max_in_flight`` allows (I7).
 
 The limit protects healthy tasks. So a service that is down takes no place and waits for none, and a
-repair waits only for other repairs.
+repair waits only for other repairs. The replacement of a leaked credential takes its turn as one.
 """
 
 from __future__ import annotations
@@ -61,12 +61,15 @@ def _awaited_by(
 
 
 def _repairs_among(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
-    return {r.service.id for r in rollouts if r.service.id in ids and _is_under_repair(r)}
+    in_flight = (rollout for rollout in rollouts if rollout.service.id in ids)
+    return {r.service.id for r in in_flight if _is_under_repair(r) or _is_leaving_a_leak(r)}
 
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
-    """Return whether the next update takes a service off something that is known not to work."""
+    """Return whether the next update takes a service off something that fails or has leaked."""
     if rollout.history.fails_in_every_slot(rollout.context.now):
+        return True
+    if any(binding.leaked for binding in rollout.ready):
         return True
     return any(b.is_rollback or b.damage or b.ends_outage or b.has_ended for b in rollout.ready)
 
@@ -82,6 +85,18 @@ def _is_under_repair(rollout: ServiceRollout) -> bool:
         if any(v.id in previous_ids and v.order > change.version.order for v in target.own):
             return True
     return rollout.rolls_back or not rollout.status.changes
+
+
+def _is_leaving_a_leak(rollout: ServiceRollout) -> bool:
+    """Return whether an update in flight replaces a leaked credential.
+
+    Unlike a repair, it began on healthy tasks. So it keeps its place if the service goes down.
+    """
+    for change in rollout.status.changes:
+        for version in rollout.bindings[change.secret].target.own:
+            if version.id in change.baseline_ids and version.leased and version.leased.at_once:
+                return True
+    return False
 
 
 def _limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:

@@ -8,13 +8,19 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By, Quarantine, RollRecord
 from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.labels import AT_ONCE
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
+    LIVES,
     NOW,
     PATH,
+    ROLE,
     actions_of,
     desired_of,
     document,
+    generation_secret,
+    leased,
+    leased_world,
     plan_of,
     reference,
     secret_of,
@@ -70,6 +76,32 @@ def test_no_other_rollout_begins_between_a_failure_and_its_rollback() -> None:
 
 def test_rollback_of_a_service_that_lacks_tasks_waits_for_no_other_rollout() -> None:
     assert rolls(two_secrets(FAILED, web="key_v2")) == ["api"]
+
+
+def beside_another_rollout(first: dict[str, str], *, api: str = "db_v1") -> Plan:
+    """Return the plan for two services with a new credential, while ``web`` gets another secret."""
+    secrets = [
+        generation_secret(1, labels=first),
+        generation_secret(2, good=False, age=5.0, labels=rolling("api") if api == "db_v2" else {}),
+        secret_of(1, name="key", path=KEY),
+        secret_of(2, name="key", path=KEY, labels=rolling("web", "key")),
+    ]
+    services, tasks = [], []
+    for name, held in {"api": api, "jobs": "db_v1", "web": "key_v2"}.items():
+        services.append(service_of(name, held, **EARLY))
+        tasks.append(task_of(services[-1], held, state="running" if "v1" in held else "starting"))
+    entries = [leased("api", "jobs"), wanted("key", "web", path=KEY)]
+    world = leased_world(secrets, services, lives={ROLE: LIVES, KEY: document(2)}, tasks=tasks)
+    return plan_of(desired_of(secrets=entries, rollout=Rollout(bake=2.0)), world)
+
+
+def test_only_a_leaked_credential_is_replaced_beside_an_ordinary_rollout() -> None:
+    assert rolls(beside_another_rollout({})) == []
+    assert rolls(beside_another_rollout({AT_ONCE: "now"})) == ["api"]
+
+
+def test_services_leave_a_leaked_credential_in_turn() -> None:
+    assert rolls(beside_another_rollout({AT_ONCE: "now"}, api="db_v2")) == []
 
 
 def test_healthy_services_are_rolled_back_in_turn() -> None:
