@@ -240,9 +240,12 @@ def test_rollout_survives_concurrent_label_writes(lab: Lab) -> None:
     written = 0
     process = lab.start("run")
     process.wait_for("started")
-    for version in (2, 3):
+    rotations = 0
+    # A busy machine gets fewer writes into each rollout.
+    while rotations < 2 or (written <= 20 and rotations < 10):
+        rotations += 1
         value = lab.rotate("db")
-        while not process.lines("good")[version - 2 :]:
+        while len(process.lines("good")) < rotations:
             result = subprocess.run(
                 [*command, f"n{written}=x", lab.name("api")],
                 env=environ,
@@ -256,7 +259,7 @@ def test_rollout_survives_concurrent_label_writes(lab: Lab) -> None:
     assert {f"n{number}" for number in range(written)} <= set(labels)
     assert lab.swarm.read(lab.name("api"), "db") == [value]
     assert not process.lines("set_aside")
-    assert len(process.lines("rolling")) == 2
+    assert len(process.lines("rolling")) == rotations
 
 
 @pytest.mark.parametrize(
