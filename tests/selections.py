@@ -51,7 +51,7 @@ SIMULATIONS = frozenset(
         "decide/rollout/test_chosen.py",
         "decide/rollout/test_failed_release.py",
         "decide/rollout/test_first_tasks.py",
-        "decide/rollout/test_paging.py",
+        "decide/rollout/test_own_outage.py",
         "decide/rollout/test_proof.py",
         "decide/rollout/test_recovery.py",
         "decide/rollout/test_repairs.py",

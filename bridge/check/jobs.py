@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bridge.decide.rollout.jobs import advice_for_held
+from bridge.decide.rollout.situations.jobs import advice_for_held
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service

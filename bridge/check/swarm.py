@@ -18,7 +18,7 @@ from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.check.vault_service import check_vault_services
 from bridge.decide.inputs.inferred import infer_vault
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.rollout.jobs import advice_for_held
+from bridge.decide.rollout.situations.jobs import advice_for_held
 from bridge.decide.services.files import files_of
 from bridge.decide.services.workers import seems_a_worker
 from bridge.decide.versions.target import missing_service

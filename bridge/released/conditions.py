@@ -10,7 +10,7 @@ from bridge.decide.credentials.deadlines import deadlines_of
 from bridge.decide.credentials.expiry import alarms_of
 from bridge.decide.credentials.stage import Generation
 from bridge.decide.decision import Decision
-from bridge.decide.rollout.records import changed_at
+from bridge.decide.rollout.judging.records import changed_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.status.conditions import build_condition, last_change
 from bridge.decide.status.findings import findings_of

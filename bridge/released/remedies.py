@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from bridge.decide.rollout.rollback import undo_steps
+from bridge.decide.rollout.binding.rollback import undo_steps
 from bridge.decide.services.unstarted import block_reason, steps_for_error
 from bridge.decide.versions.target import Target
 from bridge.model.advice.spelling import Spelling

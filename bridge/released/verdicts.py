@@ -1,8 +1,8 @@
-"""The revisions of a verdict from before ``decide.rollout.review``."""
+"""The revisions of a verdict from before ``decide.rollout.judging.review``."""
 
 from __future__ import annotations
 
-from bridge.decide.rollout import records
+from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.stored.marks import By

@@ -9,14 +9,14 @@ RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "untried"}  # elsewhere th
 READERS = {
     "bridge/released/verdicts.py",
     "credentials/usable.py",
-    "rollout/admission.py",
-    "rollout/conditions.py",
-    "rollout/records.py",
-    "rollout/reverted.py",
-    "rollout/review.py",
-    "rollout/rollback.py",
-    "rollout/status.py",
-    "rollout/verdict.py",
+    "rollout/admitting/admission.py",
+    "rollout/reporting/conditions.py",
+    "rollout/judging/records.py",
+    "rollout/judging/reverted.py",
+    "rollout/judging/review.py",
+    "rollout/binding/rollback.py",
+    "rollout/assessing/status.py",
+    "rollout/judging/verdict.py",
     "versions/operators.py",
 }
 

@@ -53,7 +53,7 @@ def test_a_healthy_service_that_passes_its_canary_is_noticed(is_retry):
     if is_retry:
         model.time_passes(12)
         model.operator.retry("key", "")
-    ignored = patch("bridge.decide.rollout.waves.passes", return_value=True)
+    ignored = patch("bridge.decide.rollout.admitting.waves.passes", return_value=True)
     with ignored, pytest.raises(AssertionError, match=f"'{model.ids['b']}', 'c'"):
         model.time_passes(12)
 

@@ -24,8 +24,8 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.put_back import put_back_steps, who_asks
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.put_back import put_back_steps, who_asks
 from bridge.decide.rollout.step import Services
 from bridge.decide.services.retired import (
     HandMade,

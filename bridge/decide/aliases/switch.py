@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import NOTHING, Decision, one_by_one, total
-from bridge.decide.rollout.failed_release import failed_release_of
-from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
 from bridge.decide.versions.approvals import passes_windows

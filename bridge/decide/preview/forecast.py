@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.cycle import decide
-from bridge.decide.rollout.waves import waves_for
+from bridge.decide.rollout.admitting.waves import waves_for
 from bridge.model.configuration.desired import AskedBy, Desired, Rollout, wave_of
 from bridge.model.cycle.actions import (
     Action,

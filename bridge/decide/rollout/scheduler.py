@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context, backoff_of, trying_again
-from bridge.decide.rollout.records import write_ahead
+from bridge.decide.rollout.admitting.waves import waves_for
+from bridge.decide.rollout.judging.records import write_ahead
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.waves import waves_for
 from bridge.decide.services.observed import is_own
 from bridge.model.configuration.desired import wave_of
 from bridge.model.cycle.actions import Chain, RollService, rolled_service

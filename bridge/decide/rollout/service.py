@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.services.observed import Observed
 from bridge.model.advice.step import (
     Steps,

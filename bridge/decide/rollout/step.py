@@ -7,25 +7,32 @@ from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.rollout.admission import admit
-from bridge.decide.rollout.bindings import (
+from bridge.decide.rollout.admitting.admission import admit
+from bridge.decide.rollout.admitting.deploys import gather_for_switch
+from bridge.decide.rollout.admitting.waves import hold_later_waves
+from bridge.decide.rollout.assessing.proof import partly_proved_version
+from bridge.decide.rollout.assessing.status import assess
+from bridge.decide.rollout.binding.bindings import (
     Binding,
     bindings_by_service,
     hold_conflicts,
     rollback_instead,
 )
-from bridge.decide.rollout.conditions import report_crash_loop, report_given_up, report_still_down
-from bridge.decide.rollout.deploys import gather_for_switch
-from bridge.decide.rollout.file_fields import answer_fields, fields_asked
-from bridge.decide.rollout.paging import follow_outage
-from bridge.decide.rollout.proof import partly_proved_version
-from bridge.decide.rollout.restarts import restart_marks, uptime_marks
+from bridge.decide.rollout.binding.vault_service import held_after_seals, note_seals
+from bridge.decide.rollout.reporting.conditions import (
+    report_crash_loop,
+    report_given_up,
+    report_still_down,
+)
+from bridge.decide.rollout.reporting.file_fields import answer_fields, fields_asked
+from bridge.decide.rollout.reporting.unrepaired import (
+    hold_beside_removed_secret,
+    report_held_failure,
+)
 from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.status import assess
-from bridge.decide.rollout.unrepaired import hold_beside_removed_secret, report_held_failure
-from bridge.decide.rollout.vault_service import held_after_seals, note_seals
-from bridge.decide.rollout.waves import hold_later_waves
+from bridge.decide.rollout.situations.own_outage import follow_outage
+from bridge.decide.rollout.situations.restarts import restart_marks, uptime_marks
 from bridge.decide.versions.aliases import Aliases, aliases_of
 from bridge.decide.versions.choose import unread_service
 from bridge.decide.versions.target import Target, missing_service

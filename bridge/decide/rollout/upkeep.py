@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.rollout.chosen import chosen_marks
-from bridge.decide.rollout.first_tasks import failed_alias_marks, first_task_marks
-from bridge.decide.rollout.placement import has_had_no_node
-from bridge.decide.rollout.proof import proved_version
-from bridge.decide.rollout.records import blocks_over, records_over
+from bridge.decide.rollout.assessing.first_tasks import failed_alias_marks, first_task_marks
+from bridge.decide.rollout.assessing.proof import proved_version
+from bridge.decide.rollout.binding.chosen import chosen_marks
+from bridge.decide.rollout.judging.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.placement import has_had_no_node
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.approvals import is_spent
 from bridge.decide.versions.choose import Versions

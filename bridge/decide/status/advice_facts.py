@@ -11,7 +11,7 @@ from functools import cache
 from typing import TypeVar
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.unrepaired import steps_to_lift
+from bridge.decide.rollout.reporting.unrepaired import steps_to_lift
 from bridge.decide.services.unstarted import steps_for_block
 from bridge.decide.status.subject import Subject
 from bridge.decide.versions.approvals import approval_for

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.stored.secret_version import SecretVersion
 

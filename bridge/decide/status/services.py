@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 
-from bridge.decide.rollout.records import changed_at
+from bridge.decide.rollout.judging.records import changed_at
 from bridge.decide.status.lost_tasks import reason_and_message
 from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.subject import User

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import Deadline
 from bridge.decide.credentials.expiry import has_lost_credential
+from bridge.decide.rollout.reporting.unrepaired import withholds_update
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.unrepaired import withholds_update
 from bridge.decide.status.lockouts import dead_credential, needs_update
 from bridge.decide.versions.overdue import Age
 from bridge.decide.versions.target import Target

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from bridge.decide.rollout.jobs import left_at_zero, steps_to_run
+from bridge.decide.rollout.situations.jobs import left_at_zero, steps_to_run
 from bridge.decide.status.advice import next_steps
 from bridge.decide.versions.choose import not_understood
 from bridge.decide.versions.leftovers import alias_removal, leftover_aliases

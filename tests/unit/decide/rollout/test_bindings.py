@@ -156,7 +156,9 @@ def test_replacing_a_docker_template_with_a_plain_file_gives_a_notice(
 def test_files_that_a_guard_would_refuse_are_held(monkeypatch: pytest.MonkeyPatch) -> None:
     """No known input makes the rules for files and the guard's differ, so a fault is planted."""
     executable = Files(adds=(FileFields(mode=0o755),))
-    monkeypatch.setattr("bridge.decide.rollout.bindings.files_of", lambda *_, **__: executable)
+    monkeypatch.setattr(
+        "bridge.decide.rollout.binding.bindings.files_of", lambda *_, **__: executable
+    )
     plan = plan_of(desired_of("api"), world_of(document(1), [secret_of(1)], [service_of("api")]))
     assert rolls(plan) == []
     assert [(hold.service, hold.reason) for hold in plan.holds] == [("api", Reason.NOT_OWNED)]

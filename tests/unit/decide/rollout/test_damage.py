@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide_in_steps
-from bridge.decide.rollout.damage import Damage, forgotten_version_ids, repair_versions
+from bridge.decide.rollout.binding.damage import Damage, forgotten_version_ids, repair_versions
 from bridge.model.configuration.desired import FileFields, Mapping, Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, RollService

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.decide.preview.forecast import foresee
-from bridge.decide.rollout.jobs import left_at_zero
-from bridge.decide.rollout.records import closed_at
+from bridge.decide.rollout.judging.records import closed_at
+from bridge.decide.rollout.situations.jobs import left_at_zero
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory

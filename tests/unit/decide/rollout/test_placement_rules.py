@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.rollout.damage import Damage
-from bridge.decide.rollout.placement import has_had_no_node, no_node_hold
+from bridge.decide.rollout.binding.damage import Damage
+from bridge.decide.rollout.situations.placement import has_had_no_node, no_node_hold
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.placement import NoNode, no_node_for, skipped_nodes
 from bridge.model.swarm.service import Kind

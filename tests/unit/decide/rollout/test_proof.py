@@ -136,7 +136,7 @@ def test_a_much_later_outage_costs_healthy_tasks_no_try():
 
 
 def test_tries_that_end_without_a_verdict_do_not_blame_the_version(monkeypatch):
-    monkeypatch.setattr("bridge.decide.rollout.recovery.MOST_ON_HEALTHY", 0)
+    monkeypatch.setattr("bridge.decide.rollout.judging.recovery.MOST_ON_HEALTHY", 0)
     day = day_of("away-15s", 200)
     assert sent(day) == ["db2", "db1"]
     (why,) = newest(day).quarantines(By.SERVICE).values()
@@ -160,7 +160,7 @@ def test_an_operators_rollback_ends_the_tries():
 
 
 def test_the_pause_grows_only_after_the_short_ones(monkeypatch):
-    monkeypatch.setattr("bridge.decide.rollout.recovery.SHORT_PAUSES", 2)
+    monkeypatch.setattr("bridge.decide.rollout.judging.recovery.SHORT_PAUSES", 2)
     day = day_of("away-9m", 300)
     times = [update.at for update in day.record.updates if update.after == ("db2",)]
     assert [(b - a) // 10 * 10 for a, b in pairwise(times)] == [30, 60, 60, 120]

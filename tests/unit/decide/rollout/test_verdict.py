@@ -11,7 +11,7 @@ import pytest
 
 from bridge.decide.cycle import decide, decide_in_steps
 from bridge.decide.next_cycle.remember import remember
-from bridge.decide.rollout.verdict import retry_after_cure
+from bridge.decide.rollout.judging.verdict import retry_after_cure
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory

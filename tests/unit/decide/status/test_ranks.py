@@ -8,7 +8,7 @@ import pytest
 from rich.console import Console
 
 from bridge.decide.cycle import decide_in_steps
-from bridge.decide.rollout.outlook import Outlook, outlook_of
+from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
 from bridge.decide.status import summary
 from bridge.model.cycle.findings import StatusFinding, leading, outranked
 from bridge.model.cycle.memory import Memory, SecondLook

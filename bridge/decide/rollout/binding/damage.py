@@ -7,7 +7,7 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.chosen import is_chosen
+from bridge.decide.rollout.binding.chosen import is_chosen
 from bridge.decide.services.files import Files
 from bridge.decide.services.retired import is_retired, last_rollout
 from bridge.decide.versions.target import Target

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.step import (
     Setting,

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from enum import Enum, auto
 
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.damage import Damage
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.damage import Damage
 
 
 class Need(Enum):

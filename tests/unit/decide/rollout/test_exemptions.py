@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.decide.rollout.damage import Damage
-from bridge.decide.rollout.exceptions import Gate, Need, passes
+from bridge.decide.rollout.binding.damage import Damage
+from bridge.decide.rollout.exemptions import Gate, Need, passes
 from tests.house.prose import ROOT
 
 ORDINARY = dict.fromkeys(

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.placement import cannot_try, has_had_no_node
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.placement import cannot_try, has_had_no_node
 from bridge.decide.services.trials import needs_the_alias
 from bridge.decide.versions.failing import fails_after_all
 from bridge.decide.versions.target import Target

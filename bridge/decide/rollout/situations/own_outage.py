@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.model.cycle.actions import Annotate

@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.exceptions import Gate, passes
-from bridge.decide.rollout.failed_release import failed_release_of
-from bridge.decide.rollout.jobs import count_before_scaling
-from bridge.decide.rollout.paging import was_up_at, was_up_mark
-from bridge.decide.rollout.recovery import awaits_recovery, count_of_tries
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.judging.recovery import awaits_recovery, count_of_tries
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.rollout.situations.jobs import count_before_scaling
+from bridge.decide.rollout.situations.own_outage import was_up_at, was_up_mark
 from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
 from bridge.decide.services.workers import known_uptime, longest_run, usual_run

@@ -18,10 +18,12 @@ from dataclasses import replace
 from itertools import chain
 
 from bridge.decide.context import Context
-from bridge.decide.rollout import conditions, placement, records, recovery, review, verdict
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.reverted import judge_reverted
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.judging import records, recovery, review, verdict
+from bridge.decide.rollout.judging.reverted import judge_reverted
+from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations import placement
 from bridge.decide.services.hung import exited_regularly, is_excused, wake_of
 from bridge.decide.services.observed import observe, refused_login
 from bridge.decide.services.progress import VANISHING, end_looked_for_at, time_left

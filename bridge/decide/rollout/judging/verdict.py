@@ -17,11 +17,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from bridge.decide.rollout import records
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.recovery import steps_to_restart
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.judging import records
+from bridge.decide.rollout.judging.recovery import steps_to_restart
+from bridge.decide.rollout.judging.unchanged import has_proven_bytes
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.unchanged import has_proven_bytes
 from bridge.decide.services.hung import ended_with_its_node
 from bridge.decide.services.unstarted import (
     AFTER_SHORT_RUN,

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.exceptions import Gate, passes
-from bridge.decide.rollout.failed_release import failed_release_of
-from bridge.decide.rollout.paging import was_up_at
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, passes
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.rollout.situations.own_outage import was_up_at
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay

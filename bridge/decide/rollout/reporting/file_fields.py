@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.rollout.records import reverted_fields
+from bridge.decide.rollout.judging.records import reverted_fields
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import NoteState

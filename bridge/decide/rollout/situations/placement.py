@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from bridge.decide.rollout import recovery
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
-from bridge.decide.rollout.outlook import Outlook, outlook_of
-from bridge.decide.rollout.paging import times_the_start, was_up_at
-from bridge.decide.rollout.records import REASONS, changed_at
-from bridge.decide.rollout.restarts import hidden_loop_expiry
-from bridge.decide.rollout.rollback import return_without_resume, undo_steps
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.rollback import return_without_resume, undo_steps
+from bridge.decide.rollout.judging import recovery
+from bridge.decide.rollout.judging.records import REASONS, changed_at
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.together import steps_for_several
+from bridge.decide.rollout.situations.jobs import either_kind, left_at_zero, steps_to_run
+from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
+from bridge.decide.rollout.situations.own_outage import times_the_start, was_up_at
+from bridge.decide.rollout.situations.restarts import hidden_loop_expiry
+from bridge.decide.rollout.situations.together import steps_for_several
 from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.adoption import steps_after_adoption
 from bridge.decide.versions.failing import fails_after_all

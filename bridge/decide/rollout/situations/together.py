@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, passes
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.step import Command, Shell, Step, Steps
 from bridge.model.advice.table import USUAL_STEPS

@@ -7,8 +7,8 @@ former version first, the verdict is withdrawn, and ``recovery`` tries both vers
 
 from __future__ import annotations
 
-from bridge.decide.rollout import records, recovery
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.judging import records, recovery
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.rollout import Phase, SecretChange
 from bridge.model.stored.marks import FAILURES, By, Quarantine

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.damage import Damage
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.damage import Damage
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.step import Command, Shell, Step, Steps
 from bridge.model.cycle.conditions import Hold

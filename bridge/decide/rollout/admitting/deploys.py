@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.decide.rollout.exceptions import Gate, passes
-from bridge.decide.rollout.outlook import Outlook, is_blocked, outlook_of
-from bridge.decide.rollout.records import note_vain_starts, was_sent_back
+from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.judging.records import note_vain_starts, was_sent_back
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.outlook import Outlook, is_blocked, outlook_of
 from bridge.decide.services.trials import needs_the_alias, starts_in_vain
 from bridge.decide.versions.aliases import Aliases, services_naming
 from bridge.decide.versions.use import untried_by

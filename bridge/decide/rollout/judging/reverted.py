@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.decide.rollout import records
+from bridge.decide.rollout.judging import records
+from bridge.decide.rollout.judging.verdict import Failure, judge
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.verdict import Failure, judge
 from bridge.decide.services.hung import run_has_ended
 from bridge.decide.services.observed import is_own
 from bridge.decide.services.progress import last_error

@@ -9,14 +9,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.damage import (
+from bridge.decide.rollout.binding.damage import (
     Damage,
     damage_of,
     dangling_references,
     forgotten_version_ids,
     repair_versions,
 )
-from bridge.decide.rollout.rollback import (
+from bridge.decide.rollout.binding.rollback import (
     Rollback,
     awaits_verdict_of_try,
     no_target_message,
@@ -161,7 +161,7 @@ class Binding:
     def cannot_wait(self) -> bool:
         """Whether the service fails, or soon will, without this change.
 
-        Kept for programs that call it. The gates ask ``exceptions.passes``.
+        Kept for programs that call it. The gates ask ``exemptions.passes``.
         """
         return self.is_rollback or self.is_expiring or self.lost
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.versions.sealing import sealing_version
 from bridge.model.advice.step import Command, Step
 from bridge.model.cycle.actions import Annotate

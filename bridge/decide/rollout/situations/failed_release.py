@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from math import inf
 
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, passes
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import is_excused
 from bridge.model.advice.step import Shell, Steps

@@ -14,11 +14,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.exceptions import Gate, passes
-from bridge.decide.rollout.outlook import Outlook, outlook_of
-from bridge.decide.rollout.placement import cannot_try
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, passes
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
+from bridge.decide.rollout.situations.placement import cannot_try
 from bridge.decide.services.observed import is_own
 from bridge.decide.services.trials import needs_the_alias, starts_in_vain
 from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.judging.unchanged import has_proven_bytes
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.unchanged import has_proven_bytes
 from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.target import Target

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.model.advice.step import Command, Setting, Step, Steps, Write
 from bridge.model.advice.table import GIVE_ALIAS
 from bridge.model.configuration.desired import AskedBy, FileFields

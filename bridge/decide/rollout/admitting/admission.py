@@ -2,7 +2,7 @@
 
 Each change passes the ``GATES`` by itself, and the first hold is reported. The ``RULES`` then
 choose among the changes that passed, because one update carries them all. Which changes a
-gate or rule lets through all the same is in ``exceptions.EXCEPTIONS``.
+gate or rule lets through all the same is in ``exemptions.EXCEPTIONS``.
 """
 
 from __future__ import annotations
@@ -12,19 +12,19 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import STATE_IS_LOST, Context
-from bridge.decide.rollout import recovery
-from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.damage import Damage, is_crashing
-from bridge.decide.rollout.exceptions import Gate, passes
-from bridge.decide.rollout.failed_release import failed_release_hold, failed_release_of
-from bridge.decide.rollout.jobs import job_hold
-from bridge.decide.rollout.paging import was_up_at
-from bridge.decide.rollout.placement import no_node_hold, runs_on_current
-from bridge.decide.rollout.put_back import put_back_steps
-from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
-from bridge.decide.rollout.rollback import ids_of
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.damage import Damage, is_crashing
+from bridge.decide.rollout.binding.put_back import put_back_steps
+from bridge.decide.rollout.binding.rollback import ids_of
+from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.judging import recovery
+from bridge.decide.rollout.judging.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.together import held_for_partners, with_partners
+from bridge.decide.rollout.situations.failed_release import failed_release_hold, failed_release_of
+from bridge.decide.rollout.situations.jobs import job_hold
+from bridge.decide.rollout.situations.own_outage import was_up_at
+from bridge.decide.rollout.situations.placement import no_node_hold, runs_on_current
+from bridge.decide.rollout.situations.together import held_for_partners, with_partners
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.decide.services.trials import starts_in_vain
 from bridge.decide.versions.approvals import passes_windows

@@ -1,0 +1,1 @@
+"""Admitting: which of its due changes a service may get with its next update."""

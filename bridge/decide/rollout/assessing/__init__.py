@@ -1,0 +1,1 @@
+"""Assessing: how far a service's rollout has come, and what its tasks have proved."""

@@ -1,0 +1,1 @@
+"""Situations that several steps must recognise, such as a job or a failed release."""
