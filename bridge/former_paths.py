@@ -12,6 +12,8 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
 
+_ADMISSION = " ".join(f"decide.rollout.admitting.{m}" for m in ("admission", "gates", "rules"))
+
 MODULES = {
     "adopt": "operate.adopt",
     "bell": "runtime.wakeup",
@@ -63,7 +65,7 @@ MODULES = {
     "decide.remember": "decide.next_cycle.remember",
     "decide.requested": "decide.commands.requested",
     "decide.resolve": "decide.inputs.resolve",
-    "decide.rollout.admission": "decide.rollout.admitting.admission",
+    "decide.rollout.admission": _ADMISSION,
     "decide.rollout.bindings": "decide.rollout.binding.bindings",
     "decide.rollout.chosen": "decide.rollout.binding.chosen",
     "decide.rollout.conditions": "decide.rollout.reporting.conditions",
@@ -93,18 +95,18 @@ MODULES = {
     "decide.rollout.waves": "decide.rollout.admitting.waves",
     "decide.services.apart": "decide.rollout.binding.bindings",
     "decide.services.blame": "decide.rollout.judging.verdict",
-    "decide.services.blocked_rolls": "decide.rollout.judging.records decide.rollout.admitting.admission",
+    "decide.services.blocked_rolls": f"decide.rollout.judging.records {_ADMISSION}",
     "decide.services.by_hand": "decide.rollout.binding.bindings",
     "decide.services.changed": "decide.rollout.judging.records",
     "decide.services.crashing": "decide.services.observed",
     "decide.services.earlier_waves": "decide.rollout.admitting.waves",
-    "decide.services.eligible": "decide.rollout.admitting.admission",
+    "decide.services.eligible": _ADMISSION,
     "decide.services.file_fields": "decide.rollout.reporting.file_fields",
-    "decide.services.gates": "decide.rollout.admitting.admission",
+    "decide.services.gates": _ADMISSION,
     "decide.services.judge": "decide.rollout.assessing.status",
     "decide.services.limits": "decide.rollout.upkeep",
     "decide.services.move": "decide.rollout.step",
-    "decide.services.on_trial": "decide.rollout.admitting.admission",
+    "decide.services.on_trial": _ADMISSION,
     "decide.services.own": "decide.services.observed",
     "decide.services.records": "decide.rollout.judging.records decide.rollout.upkeep",
     "decide.services.repaired": "decide.rollout.judging.verdict",

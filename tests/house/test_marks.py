@@ -9,7 +9,8 @@ RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "untried"}  # elsewhere th
 READERS = {
     "bridge/released/verdicts.py",
     "credentials/usable.py",
-    "rollout/admitting/admission.py",
+    "rollout/admitting/gates.py",
+    "rollout/admitting/rules.py",
     "rollout/reporting/conditions.py",
     "rollout/judging/records.py",
     "rollout/judging/reverted.py",

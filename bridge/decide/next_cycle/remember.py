@@ -11,7 +11,7 @@ from bridge.decide.credentials.lifetimes import last_known_lives
 from bridge.decide.credentials.stage import vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.inputs.resolve import Asked, resolved
-from bridge.decide.rollout.admitting.admission import FORGOTTEN_AFTER
+from bridge.decide.rollout.admitting.gates import FORGOTTEN_AFTER
 from bridge.decide.rollout.situations.jobs import job_events
 from bridge.decide.services.progress import on_trial, progress_of, watched
 from bridge.decide.services.trials import trials_of

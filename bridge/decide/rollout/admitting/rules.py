@@ -1,0 +1,309 @@
+"""The rules that choose which changes share a service's next update. Each yields its holds."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bridge.decide.context import Context
+from bridge.decide.rollout.admitting.case import COMMAND_FIRST, Case, is_above_limit
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.rollback import ids_of
+from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.judging import recovery
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.rollout.situations.together import with_partners
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.swarm.service import MOVING
+from bridge.model.swarm.task_history import RECOVERED
+
+NEARLY = 60.0  # seconds that an update waits for a new credential that could share it
+
+_OTHER_FIRST = "waits until the service has tried another secret's version"
+
+
+def _next_try(case: Case) -> Iterator[Hold]:
+    return recovery.hold_tries(case.rollout)
+
+
+def _one_candidate_at_a_time(case: Case) -> Iterator[Hold]:
+    """Send no update on top of an unproven one, because Swarm rolls back to the previous spec."""
+    rollout = case.rollout
+    rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
+    cures = {binding.name for binding in rollout.ready if _may_cure(rollout, binding)}
+    cures = with_partners(cures, rollout)
+    if _repeats_failed_rollback(rollout):
+        return  # alone it would fail again, and any waiting version may be the cure
+    if rollbacks:
+        message = f"waits until {rollout.service.name} is rolled back"
+        yield from _hold_all_but(rollbacks, rollout, message)
+    elif cures and not _fails_anyway(rollout):
+        message = f"waits until {_docker_names(rollout, cures)} is replaced"
+        yield from _hold_all_but(cures, rollout, message)
+    elif not cures and _has_unproven_update(rollout):
+        yield from _await_open_rollout(rollout)
+
+
+def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
+    """Return whether a service that is down returns to a version on which it has failed too."""
+    targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
+    has_failed = any(v.is_quarantined_for(rollout.service.id, By.SERVICE) for v in targets)
+    return has_failed and rollout.history.is_down()
+
+
+def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Iterator[Hold]:
+    for binding in rollout.ready:
+        if binding.name in first:
+            continue
+        # A suspect shares the update only if the engine would refuse that without it.
+        gate = Gate.SOLO_UPDATE if binding.alone else Gate.TURN
+        if passes(gate, binding):
+            continue
+        yield binding.held(Reason.WAITING_FOR_TURN, message, waits=True)
+
+
+def _fails_anyway(rollout: ServiceRollout) -> bool:
+    """Return whether the service lacks tasks for another cause than its open rollout.
+
+    Any of its secrets may then be the cause, or several, so all changes share the next update.
+    """
+    status = rollout.status
+    if failed_release_of(rollout):
+        return True  # `retry` lets only one update pass that gate
+    return status.lacks_tasks and any(change.record.unhealthy for change in status.changes)
+
+
+def _may_cure(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether a change replaces a version that may be keeping the service down."""
+    if binding.current is None:
+        return False
+    record = binding.current.open_record(binding.service.id)
+    if record is None:
+        return False
+    if rollout.moving:
+        return record.back  # it replaces the target of a running rollback
+    return not binding.alone  # the open rollout has stopped; a suspect still waits for its turn
+
+
+def _has_unproven_update(rollout: ServiceRollout) -> bool:
+    """Return whether an open rollout is still in flight, baking, or waiting for its verdict."""
+    status = rollout.status
+    if not status.changes:
+        return False
+    # A suspect has one try, and would get the blame for a version that joined it before its proof.
+    marks = (change.version.asides.get(rollout.service.id) for change in status.changes)
+    is_try = any(mark and mark.tried for mark in marks)
+    # An alias is switched early to spare a proof further restarts, of which a change brings two.
+    is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
+    needs_proof = is_try or is_on_alias
+    has_baked = rollout.baked or (rollout.observed.lacks_only_proof and not needs_proof)
+    baking = status.baked_at is not None and not has_baked
+    return status.in_flight or baking or rollout.verdict_pending
+
+
+def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold all changes until the open rollout has proved itself, unless one interrupts it.
+
+    Nothing is known about an interrupted update, so all other changes then come along.
+    """
+    open_secrets = {change.secret for change in rollout.status.changes}
+    if any(binding.name in open_secrets for binding in rollout.ready):
+        return  # a newer version replaces the candidate
+
+    candidates = _docker_names(rollout, open_secrets)
+    message = f"{candidates} has yet to show that {rollout.service.name} works on it"
+    interrupting = [binding for binding in rollout.ready if passes(Gate.BAKE, binding)]
+    if interrupting:
+        for binding in interrupting:
+            rollout.add_forced_notice(binding, message)
+        return
+    for binding in rollout.ready:
+        yield binding.held(Reason.WAITING_FOR_TURN, message, waits=True)
+
+
+def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
+    names = [version.docker_name for version in rollout.versions if version.secret in secrets]
+    return ", ".join(names)
+
+
+def _urgent_suspects_first(case: Case) -> Iterator[Hold]:
+    """Try a suspect at once if the service may never recover without it."""
+    ready = case.rollout.ready
+    if not any(binding.alone and passes(Gate.HEALTH, binding) for binding in ready):
+        return
+    for binding in ready:
+        if not (passes(Gate.HEALTH, binding) or passes(Gate.SOLO_UPDATE, binding)):
+            yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+
+
+def _has_recovered(rollout: ServiceRollout) -> bool:
+    """Return whether a service stays up after its rollback, although Swarm has paused that."""
+    if rollout.service.update_started > rollout.context.now - RECOVERED:
+        return False  # Swarm may have forgotten the crash for which it has just paused
+    return rollout.status.only_rolls_back and rollout.has_stayed_up
+
+
+def _is_unchanged_value(binding: Binding) -> bool:
+    return binding.wanted is not None and bool(binding.wanted.same)
+
+
+def _suspects_alone(case: Case) -> Iterator[Hold]:
+    """Try other suspects last, one by one, and on a healthy service: else a try proves nothing."""
+    rollout = case.rollout
+    suspects = [b for b in rollout.ready if b.alone and not passes(Gate.HEALTH, b)]
+    # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
+    suspects.sort(key=_is_unchanged_value)
+    moving = rollout.moving or rollout.service.update in MOVING
+    stopped = bool(rollout.status.changes) and not moving
+    if (rollout.unhealthy or stopped) and not _has_recovered(rollout):
+        if not moving and _cure_only_together(rollout, suspects):
+            return
+        message = "waits until the service has its full number of tasks"
+        for binding in suspects:
+            # Without a running update, nothing will restore the service by itself.
+            yield binding.held(Reason.TRIED_ALONE, message, waits=moving)
+        return
+
+    only_suspects = len(suspects) == len(rollout.ready)
+    if only_suspects and not moving:
+        suspects = suspects[1:]  # the first one has its try now
+    for binding in suspects:
+        yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+
+
+def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
+    """Return whether several suspects each replace a version that may be bad too.
+
+    Each may have failed only because of the other's bad predecessor, so no try alone can succeed.
+    A suspect that the service could not leave, for want of a rollback target, is one of them.
+    """
+    kept = [
+        binding
+        for binding in rollout.bindings.values()
+        if binding.is_rollback and not binding.swap and binding.current
+        if binding.current.is_quarantined_for(binding.service.id, By.SUSPECT)
+    ]
+    return len(suspects) + len(kept) > 1 and all(map(_has_doubtful_version, suspects))
+
+
+def _has_doubtful_version(binding: Binding) -> bool:
+    """Return whether the service has failed on its version, or no service has baked on that."""
+    version = binding.current
+    if version is None:
+        return False
+    is_unproven = not (version.good or version.baked_anywhere)
+    return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURES)
+
+
+def _rollback_lease_in_doubt(case: Case) -> Iterator[Hold]:
+    """Hold the update until the next lookup if the lease of a rollback target was just missing."""
+    ready = case.rollout.ready
+    for doubt in _lease_doubts(ready):
+        for binding in ready:
+            yield binding.held(doubt.reason, doubt.message, waits=True)
+
+
+def _lease_doubts(ready: Sequence[Binding]) -> Iterator[Hold]:
+    """Yield the hold of each rollback target whose missing lease awaits confirmation."""
+    for binding in ready:
+        if not (binding.is_rollback and binding.swap):
+            continue
+        for version_id in (binding.swap.to_id, *ids_of(binding.swap.restore)):
+            hold = binding.target.unproven.get(version_id)
+            if hold and hold.reason == Reason.LOOKING_AGAIN:
+                yield hold
+
+
+def _more_is_coming(case: Case) -> Iterator[Hold]:
+    """Wait for a version or an operator's request that can share the update."""
+    rollout = case.rollout
+    if rollout.rolls_back:
+        # A rollback waits only for a new version of its own secret, which may make it needless.
+        awaited = rollout.ready
+        has_request = False
+    else:
+        awaited = list(rollout.bindings.values())
+        has_request = not case.requested.isdisjoint(rollout.bindings)
+
+    if any(_is_being_created(binding, case.context) for binding in awaited):
+        message = "waits for the newest version to be mirrored"
+    elif any(binding.may_be_lost for binding in awaited):
+        message = "waits for Vault to confirm whether another of its credentials is lost"
+    elif has_request:
+        message = COMMAND_FIRST
+    else:
+        return
+    for binding in rollout.ready:
+        yield binding.held(Reason.LOOKING_AGAIN, message, waits=True)
+
+
+def _is_being_created(binding: Binding, context: Context) -> bool:
+    """Return whether a new version is created in this cycle, or is about to be confirmed."""
+    version, target = binding.wanted, binding.target
+    if target.create is not None:
+        return True
+    if version is None:
+        return False
+    hold = target.unproven.get(version.id)
+    if hold is None or not hold.waits:
+        return False
+    created_at = context.memory.since(version.id, version.created, context.now)
+    return context.now < created_at + NEARLY
+
+
+def _settling(case: Case) -> Iterator[Hold]:
+    """Wait ``settle`` after the last change, but at most ``settle_max`` after the first."""
+    settings = case.context.rollout
+    if not settings.settle:
+        return
+    if any(passes(Gate.SETTLE, b) and not b.is_repair for b in case.rollout.ready):
+        return  # the others share that restart; only a repair brings nothing new along
+    ready = [binding for binding in case.rollout.ready if not passes(Gate.SETTLE, binding)]
+    if not ready:
+        return
+    seen_times = [_first_seen(binding, case.context) for binding in ready]
+    until = min(max(seen_times) + settings.settle, min(seen_times) + settings.settle_max)
+    if case.context.now >= until:
+        return
+    message = "waits for further changes, to roll them out together (rollout.settle)"
+    for binding in ready:
+        yield binding.held(Reason.SETTLING, message, waits=True, until=until)
+
+
+def _first_seen(binding: Binding, context: Context) -> float:
+    """Return when this process first saw the wanted version in Vault."""
+    version = binding.wanted
+    if binding.name not in context.memory.seen:
+        # A process that has just started goes by the age of the Docker secret.
+        return min(context.now, version.created) if version else context.now
+    identity, seen_at = context.memory.seen[binding.name]
+    if version and identity == version.identity:
+        return seen_at
+    return 0.0  # not Vault's current version, as in a rollback: there is nothing to wait for
+
+
+def _needs_approval(case: Case) -> Iterator[Hold]:
+    """Hold above ``max_services``: rewriting everything in Vault must not restart everything."""
+    setting = f"limits.max_services is {case.context.desired.max_services}"
+    for binding in case.rollout.ready:
+        if not is_above_limit(case, binding):
+            continue
+        if passes(Gate.APPROVAL, binding):
+            case.rollout.add_forced_notice(binding, setting)
+        else:
+            message = f"{case.unapproved} services would be rolled, and {setting}"
+            yield binding.held(Reason.NEEDS_APPROVAL, message)
+
+
+RULES = (
+    _needs_approval,  # first, or others would wait for the turn of a change that it then holds
+    _next_try,
+    _one_candidate_at_a_time,
+    _urgent_suspects_first,
+    _suspects_alone,
+    _rollback_lease_in_doubt,
+    _more_is_coming,
+    _settling,
+)
