@@ -34,6 +34,13 @@ def time_to_fail(container: Mapping[str, Any]) -> float:
     return float(all_probes + (container.get("StopGracePeriod") or _STOP_GRACE_PERIOD)) / _NANO
 
 
+def probe_interval(container: Mapping[str, Any]) -> float:
+    """Return the seconds that a new task waits for its first probe; 0 without a health check."""
+    if not time_to_fail(container):
+        return 0.0
+    return float(container["Healthcheck"].get("Interval") or _INTERVAL) / _NANO
+
+
 def start_period(container: Mapping[str, Any]) -> float:
     """Return the seconds for which failed probes do not count against a task that is starting."""
     return float((container.get("Healthcheck") or {}).get("StartPeriod") or 0) / _NANO

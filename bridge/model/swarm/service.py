@@ -176,6 +176,7 @@ class Service:
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
         start_period: The seconds that it needs in addition for a task that never was.
+        probe_interval: The seconds before that check's first probe, and between two.
         parallelism: How many tasks an update replaces at once; 0 for all.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
@@ -233,6 +234,7 @@ class Service:
     unhealthy_after: float = 0.0
     forced_frame: str = ""
     start_period: float = 0.0
+    probe_interval: float = 0.0
     parallelism: int = 1
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
 

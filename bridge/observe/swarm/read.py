@@ -38,7 +38,7 @@ from bridge.model.swarm.fingerprint import (
     unforced_frame_of,
     unforced_release_of,
 )
-from bridge.model.swarm.health_check import start_period, time_to_fail
+from bridge.model.swarm.health_check import probe_interval, start_period, time_to_fail
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
@@ -498,6 +498,7 @@ def _service(raw: Json) -> Service | None:
         always_restarts=_always_restarts(spec, restart),
         serves=_is_server(spec),
         unhealthy_after=time_to_fail(spec["TaskTemplate"]["ContainerSpec"]),
+        probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
         seems_vault=seems_a_vault_server(spec),
         replicated_job="ReplicatedJob" in mode,
