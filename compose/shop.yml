@@ -13,7 +13,7 @@ services:
       endpoint_mode: dnsrr
       replicas: 2
       restart_policy: {delay: 500ms}
-      update_config: {order: start-first, failure_action: rollback, monitor: 1s}
+      update_config: {order: start-first, delay: 10s, failure_action: rollback, monitor: 1s}
 
 secrets:
   db_password:

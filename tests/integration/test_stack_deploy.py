@@ -31,6 +31,7 @@ class Stack:
 
     def write(self, text: str) -> None:
         """Write the stack's file, for this test's secret."""
+        text = text.replace("delay: 10s", "delay: 0s")
         text = text.replace("source: db_password", f"source: {self.secret}")
         self.file.write_text(text.replace("  db_password:\n", f"  {self.secret}:\n"))
 
