@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -11,11 +12,13 @@ import textwrap
 from collections.abc import Mapping
 from pathlib import Path
 
+from tests.docs import diffs
 from tests.support.lab import ROOT
 from tests.support.requirements import vault_binary
 
 _BLOCK = re.compile(
-    r"(?:<!-- exits with (?P<code>\d+) -->\s*)?^(?P<indent> *)```sh\n(?P<text>.*?)^ *```$",
+    r"(?:<!-- exits with (?P<code>\d+) -->\s*)?"
+    r"^ *```(?P<language>sh|diff(?=\n *# ))\n(?P<text>.*?)^ *```$",
     re.MULTILINE | re.DOTALL,
 )
 
@@ -24,24 +27,13 @@ _FOR_A_TEST = {
     "image: busybox": "image: busybox:local",
     "{replicas": "{endpoint_mode: dnsrr, replicas",
     "{order: start-first": "{parallelism: 2, monitor: 1s, order: start-first",
+    "delay: 10s": "delay: 0s",
+    "    secrets: [db_password]\n": "    secrets:\n      - db_password\n",
     "grace: 30s": "grace: 1s",
     "--user app --address db.example.net:5432": (
         '--user "${APP_USER:-postgres}" --address "$PGHOST:$PGPORT" --tls disable'
     ),
 }
-
-_DATABASE = "docs/how-to/rotate-database-credentials.md"
-_EDITS = {
-    (_DATABASE, "3. Configure the bridge"): (
-        "sed -i 's/# custody: {}/custody: {}/' /etc/vault-bridge/bridge.yaml\n"
-        "cat >> /etc/vault-bridge/bridge.yaml <<'YAML'\n<yaml>YAML\n"
-    ),
-    (_DATABASE, "5. Name the alias in the stack file"): (
-        "sed -i 's/secrets: \\[db_password/&, shop_dsn/' shop.yml\n"
-        "echo '  shop_dsn: {external: true}' >> shop.yml\n"
-    ),
-}
-"""Commands for the edits that a section leaves to an editor; ``<yaml>`` is its example."""
 
 _HEADING = re.compile(r"^## ", re.MULTILINE)
 
@@ -52,9 +44,23 @@ def sections(page: str) -> dict[str, str]:
     return {"": first} | {title: text for title, _, text in (o.partition("\n") for o in others)}
 
 
-def blocks(text: str) -> list[str]:
-    """Return the commands of a text, block by block."""
-    return [textwrap.dedent(block["text"]) for block in _BLOCK.finditer(text)]
+def blocks(text: str, language: str = "sh") -> list[str]:
+    """Return the commands of a text, block by block; or with "diff", the diffs that name a file."""
+    matching = [block for block in _BLOCK.finditer(text) if block["language"] == language]
+    return [textwrap.dedent(block["text"]) for block in matching]
+
+
+def commands_and_edits(text: str) -> list[str]:
+    """Return the commands of a text, block by block, with a command in place of each diff."""
+    return [_as_commands(block) for block in _BLOCK.finditer(text)]
+
+
+def _as_commands(block: re.Match[str]) -> str:
+    text = textwrap.dedent(block["text"])
+    if block["language"] == "sh":
+        return text
+    program = shlex.join([sys.executable, "-IS", diffs.__file__])
+    return f"{program} <<'DIFF'\n{text}DIFF\n"
 
 
 def yaml_blocks(text: str) -> list[str]:
@@ -68,20 +74,16 @@ def steps(page: str) -> list[str]:
 
 
 def script_of(page: Path | str, *titles: str) -> str:
-    """Return the ``sh`` blocks as one script, which fails at an unexpected exit code.
+    """Return the commands and diffs as one script, which fails at an unexpected exit code.
 
     Args:
         titles: The sections to include; by default all.
     """
     by_title = sections(str(page))
-    for title, section in by_title.items():
-        if edit := _EDITS.get((str(page), title)):
-            edit = edit.replace("<yaml>", "".join(yaml_blocks(section)))
-            by_title[title] = f"```sh\n{edit}```\n{section}"
     text = "\n".join(by_title[title] for title in titles or by_title)
     parts = ["set -u"]
     for block in _BLOCK.finditer(text):
-        commands = textwrap.dedent(block["text"])
+        commands = _as_commands(block)
         if block["code"]:
             parts.append(f'set +e\n{commands}\n[ "$?" = {block["code"]} ] || exit 99')
         else:

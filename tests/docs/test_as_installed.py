@@ -3,12 +3,10 @@
 A test edits the configuration only where its page says so.
 """
 
-import re
-
 import pytest
 
 from tests.docs.leak_page import leak_block
-from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps
+from tests.docs.pages import commands_and_edits, for_a_test, instead, script_of, sections, steps
 from tests.docs.stack_site import ADD, APPLY, site  # noqa: F401 - a fixture
 from tests.support.processes import eventually
 
@@ -96,11 +94,12 @@ def test_rotate_from_vault(installed):
 @pytest.mark.acceptance
 @pytest.mark.parametrize("settle", [True, False])
 def test_two_paths_cause_one_update(installed, settle):
-    set_up, rotate = blocks(sections("docs/how-to/recipes.md")["One file from several paths"])
+    recipe = sections("docs/how-to/recipes.md")["One file from several paths"]
     if not settle:
-        set_up = re.sub(r"^sed .*settle.*\n", "", set_up, flags=re.MULTILINE)
+        recipe = instead(recipe, {"+  settle:": "+  # settle:"})
+    *set_up, rotate = commands_and_edits(recipe)
     offline = {"    stop_signal": "    deploy: {endpoint_mode: dnsrr}\n    stop_signal"}
-    installed.sh(for_a_test(instead(set_up, offline)))
+    installed.sh(for_a_test(instead("".join(set_up), offline)))
     installed.sh(rotate)
     (text,) = installed.swarm.run("web_app", "cat", "/etc/web.ini")
     assert text == "smtp_password = second\npayments_key = second\n"

@@ -11,7 +11,16 @@ import psycopg
 import pytest
 
 from demo.scene import Scene
-from tests.docs.pages import bash, blocks, for_a_test, instead, script_of, sections, steps
+from tests.docs.pages import (
+    bash,
+    blocks,
+    commands_and_edits,
+    for_a_test,
+    instead,
+    script_of,
+    sections,
+    steps,
+)
 from tests.support.lab import ROOT
 from tests.support.postgres import Postgres
 from tests.support.processes import eventually
@@ -219,12 +228,9 @@ def test_nothing_is_left_of_the_former_password(quick, clean):
         reader.follow(script_of(_DYNAMIC, *steps(_DYNAMIC)))
         reader.close()
 
-        stack = quick.folder / "shop.yml"
-        stack.write_text(instead(stack.read_text(), {"[db_password, ": "["}))
-        for file in (stack, quick.config):
-            _without_lines(file, "  db_password:")
-        deploy, remove = blocks(sections(_DYNAMIC)["Remove the former entry"])
-        reader.follow(deploy)
+        _without_lines(quick.config, "  db_password:")
+        edit, deploy, remove = commands_and_edits(sections(_DYNAMIC)["Remove the former entry"])
+        reader.follow(edit + deploy)
         eventually(
             lambda: "update completed" in reader.follow("docker service inspect --pretty shop_api")
         )

@@ -74,7 +74,7 @@ def test_a_seal_and_a_removed_entry_are_announced_before_logins_fail(site):  # n
     eventually(lambda: inbox.titles[-1].startswith("Recovered"), seconds=300)
 
     sh("vault write database/roles/shop default_ttl=1h; vault-bridge sync")
-    sh("sed -i '/^  shop_dsn:/,$d' /etc/vault-bridge/bridge.yaml")
+    sh("sed -i '/^  shop_dsn:/,/grace:/d' /etc/vault-bridge/bridge.yaml")
     warnings = sh("vault-bridge plan", 3), sh("vault-bridge deploy")
     await_alarm(inbox, "no longer in the configuration")
     removed = status(installation, 3)

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import os
-import re
 from contextlib import closing
 
 import pytest
 
-from bridge.config import load
-from bridge.setup.first_config import Answers, config_text
-from tests.docs.hand_rotated import INCLUDE, HandRotated, install
-from tests.docs.pages import bash, for_a_test, instead
+from tests.docs.hand_rotated import HandRotated, install
+from tests.docs.pages import for_a_test, instead
 from tests.docs.reader import new_reader, reader
 from tests.docs.stack_site import DEPLOY, EXAMPLE, INIT, ROTATE, SHOP, site
 from tests.support.guard import GuardProcess
-from tests.support.lab import FORKS, ROOT
+from tests.support.lab import FORKS
 
 __all__ = ["new_reader", "reader", "site"]  # fixtures
 
@@ -31,25 +27,6 @@ def test_convert_says_what_the_guard_hides_from_it(reader):
     guard.configure(reader.config.read_text())
     assert "The guard hides images" in reader.sh("vault-bridge config convert 2>&1")
     assert guard.refusals() == []
-
-
-@pytest.mark.parametrize("order", [list, reversed])
-def test_the_how_tos_edit_the_configuration_in_any_order(tmp_path, order):
-    edit = re.compile(
-        r"^(?:sed|cat|echo|grep) .*/bridge\.yaml(?: <<'YAML'\n(?s:.*?)^YAML)?$", re.MULTILINE
-    )
-    pages = [file.read_text() for file in sorted((ROOT / "docs/how-to").glob("*.md"))]
-    edits = [command for page in pages for command in edit.findall(page)]
-    edits.append(f"sed -i '1i {INCLUDE.strip()}' /etc/vault-bridge/bridge.yaml")
-    assert len(edits) >= 9
-    config = tmp_path / "bridge.yaml"
-    config.write_text(config_text(Answers(address="https://vault")).replace("# custody", "custody"))
-    bash(
-        "\n".join(["set -e", *order(edits)]).replace("/etc/vault-bridge", "."), tmp_path, os.environ
-    )
-    configuration = load(str(config), {})
-    assert configuration.settings.http
-    assert len(configuration.desired.secrets) >= sum("<<" in command for command in edits)
 
 
 @pytest.mark.acceptance

@@ -31,7 +31,9 @@ services:
       timeout: 300s
       start_period: 300s
     deploy: {replicas: 2, update_config: {order: start-first, failure_action: rollback}}
-    secrets: [db_password, former_dsn]
+    secrets:
+      - db_password
+      - former_dsn
 secrets:
   db_password: {external: true}
   former_dsn: {external: true}

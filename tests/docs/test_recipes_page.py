@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.pages import blocks, instead, sections, yaml_blocks
+from tests.docs.pages import blocks, commands_and_edits, instead, sections, yaml_blocks
 from tests.docs.reader import LOGIN, new_reader, reader
 from tests.support.lab import ROOT
 from tests.support.moto import MOTO, Moto
@@ -40,7 +40,7 @@ def require(*programs):
 
 def test_environment_variables_arrive_exactly(reader):
     recipe = RECIPES["An image that reads only environment variables"]
-    mirror, deploy = blocks(recipe)
+    *mirror, deploy = commands_and_edits(recipe)
     swarm = reader.swarm
 
     def variables():
@@ -52,7 +52,7 @@ def test_environment_variables_arrive_exactly(reader):
 
     password = 'a "b" $HOME $(id) `id` \\n\n# c\n'
     (reader.folder / "password.txt").write_text(password)
-    reader.sh(mirror + instead(deploy, _OFFLINE))
+    reader.sh("".join(mirror) + instead(deploy, _OFFLINE))
     swarm.wait_running("mail_mailer", 1)
     eventually(lambda: variables() == ("shop", password))
 
@@ -65,9 +65,9 @@ def test_environment_variables_arrive_exactly(reader):
 
 
 def test_one_file_from_several_paths_rolls_once(reader):
-    deploy, rotate = blocks(RECIPES["One file from several paths"])
+    *deploy, rotate = commands_and_edits(RECIPES["One file from several paths"])
     swarm = reader.swarm
-    reader.sh(instead(deploy, _OFFLINE))
+    reader.sh(instead("".join(deploy), _OFFLINE))
     swarm.wait_running("web_app", 1)
     expected = "smtp_password = first\npayments_key = first\n"
     assert swarm.run("web_app", "cat", "/etc/web.ini") == [expected]
@@ -118,7 +118,7 @@ def test_one_secret_from_another_namespace(reader):
     reader.vault.put("sys/namespaces/team")
     reader.vault.put("team/sys/mounts/kv", type="kv", options={"version": "2"})
     eventually(lambda: reader.vault.takes_writes("team/kv"))
-    reader.sh(*blocks(RECIPES["One secret from another namespace"]))
+    reader.sh("".join(commands_and_edits(RECIPES["One secret from another namespace"])))
     assert reader.swarm.secret_names() == {"session_key_v1", "reports_key_v1"}
 
 
