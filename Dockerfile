@@ -26,7 +26,7 @@ ARG BASE
 ARG VERSION=unknown
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="vault-swarm-bridge" \
-      org.opencontainers.image.description="Rotates Docker Swarm secrets from HashiCorp Vault, with no downtime." \
+      org.opencontainers.image.description="Rotates Docker Swarm secrets from HashiCorp Vault or OpenBao." \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \

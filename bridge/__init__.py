@@ -1,4 +1,4 @@
-"""Rotates Docker Swarm secrets from HashiCorp Vault, with no downtime."""
+"""Rotates Docker Swarm secrets from HashiCorp Vault or OpenBao."""
 
 import sys
 

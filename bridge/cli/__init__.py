@@ -62,7 +62,7 @@ def _version_message() -> str:
 )
 @click.version_option(__version__, message=_version_message())
 def cli() -> None:
-    """Rotate Docker Swarm secrets from HashiCorp Vault, with no downtime.
+    """Rotate Docker Swarm secrets from HashiCorp Vault or OpenBao.
 
     The options below may also follow the command's name.
     """
