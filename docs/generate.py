@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -71,20 +72,33 @@ def _configuration(schema: Json) -> Iterator[str]:
         " `# yaml-language-server: $schema=schema.json`, with the path of"
         " [schema.json](../../config/schema.json)."
     )
-    yield from _section(schema, schema, ())
+    yield from _section(schema, schema, (), {})
 
 
-def _section(schema: Json, model: Json, keys: tuple[str, ...]) -> Iterator[str]:
-    """Yield a model's table, then the sections of its nested models."""
+def _section(
+    schema: Json, model: Json, keys: tuple[str, ...], shown: dict[str, Json]
+) -> Iterator[str]:
+    """Yield a model's table, then the sections of its nested models.
+
+    Args:
+        shown: The models that have a table already, by heading.
+    """
     yield ""
     yield f"## `{_dotted(keys)}`" if keys else "## The top"
     yield ""
+    for heading, earlier in shown.items():
+        if earlier == model:
+            yield f"It has the keys of {_link(heading)}."
+            return
+    shown[_dotted(keys)] = model
     yield " ".join(model["description"].split())
     yield ""
     yield "| key | what it takes | default | meaning |"
     yield "| --- | --- | --- | --- |"
     below: list[tuple[tuple[str, ...], Json]] = []
     for key, field in model["properties"].items():
+        if key == "method" and "const" in field:
+            continue  # the heading names it
         child_keys = (*keys, key)
         takes, models = _describe_type(schema, field, child_keys)
         below += models
@@ -94,7 +108,12 @@ def _section(schema: Json, model: Json, keys: tuple[str, ...]) -> Iterator[str]:
         meaning = field.get("description") or (models[0][1]["description"] if models else "")
         yield f"| `{key}` | {takes} | {default} | {' '.join(meaning.split())} |"
     for child_keys, child in below:
-        yield from _section(schema, child, child_keys)
+        yield from _section(schema, child, child_keys, shown)
+
+
+def _link(heading: str) -> str:
+    anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+    return f"[`{heading}`](#{anchor})"
 
 
 def _describe_type(
@@ -280,7 +299,7 @@ def _commands() -> Iterator[str]:
         " it works with. `man vault-bridge` shows this page where the manual page is installed."
     )
     yield ""
-    yield from _options(COMMON)
+    yield from _option_table(_option_rows(COMMON))
     yield ""
     yield (
         'With `--json`, operators\' commands print `{"asked": …, "done": …}`; `done` is true where'
@@ -291,14 +310,16 @@ def _commands() -> Iterator[str]:
         "If no bridge has carried out an operator's command yet, a later one for the same secret"
         " replaces it where the two contradict each other, and reports that."
     )
+    shown: dict[str, dict[str, str]] = {}
     for name, command in all_commands().items():
         yield ""
         yield f"## `vault-bridge {name}`"
         yield ""
         yield from (line.strip() for line in (command.help or "").strip().splitlines())
         yield ""
-        yield from _options([option for option in command.params if option not in COMMON])
-        yield ""
+        rows = _option_rows([option for option in command.params if option not in COMMON])
+        yield from _own_options(rows, shown)
+        shown[name] = rows
         yield "```sh"
         for purpose, line in EXAMPLES[name].items():
             yield from (f"# {purpose}", line)
@@ -326,18 +347,38 @@ _MEANINGS = {
 }
 
 
-def _options(parameters: Sequence[click.Parameter]) -> Iterator[str]:
-    options = [p for p in parameters if isinstance(p, click.Option)]
-    if not options:
-        yield "No options of its own."
-        return
-    yield "| option | meaning |"
-    yield "| --- | --- |"
-    for option in options:
+def _own_options(rows: dict[str, str], shown: dict[str, dict[str, str]]) -> Iterator[str]:
+    """Yield a command's options, with a link for those that it shares with an earlier command."""
+    shared: list[str] = []
+    link = ""
+    for name, earlier in shown.items():
+        same = [flag for flag, row in rows.items() if earlier.get(flag) == row]
+        # A single option is quicker to read than to look up.
+        if len(same) > max(1, len(shared)):
+            shared = same
+            link = _link(f"vault-bridge {name}")
+    if own := {flag: row for flag, row in rows.items() if flag not in shared}:
+        yield from _option_table(own)
+        yield ""
+    if shared:
+        yield f"It takes {', '.join(shared[:-1])} and {shared[-1]} as {link} does."
+        yield ""
+
+
+def _option_table(rows: dict[str, str]) -> list[str]:
+    return ["| option | meaning |", "| --- | --- |", *rows.values()]
+
+
+def _option_rows(parameters: Sequence[click.Parameter]) -> dict[str, str]:
+    rows = {}
+    for option in parameters:
+        if not isinstance(option, click.Option):
+            continue
         names = ", ".join(f"`{name}`" for name in option.opts)
         value = f" `{option.make_metavar(click.Context(cli))}`" if not option.is_flag else ""
         default = f" Default: `{option.default}`." if option.show_default else ""
-        yield f"| {names}{value} | {option.help}{default} |"
+        rows[names] = f"| {names}{value} | {option.help}{default} |"
+    return rows
 
 
 if __name__ == "__main__":

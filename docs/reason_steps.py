@@ -17,16 +17,14 @@ _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
 def with_steps(page: str) -> str:
     """Return the page with the third cell of each row, and the ranks at its end, written anew."""
     page = page.partition("\n### Each service")[0]
-    page += _rank_table("Each service", [rank for rank in Rank if rank < FIRST_OF_SECRET])
-    page += _rank_table("The whole secret", [rank for rank in Rank if rank >= FIRST_OF_SECRET])
+    page += _rank_list("Each service", [rank for rank in Rank if rank < FIRST_OF_SECRET])
+    page += _rank_list("The whole secret", [rank for rank in Rank if rank >= FIRST_OF_SECRET])
     return _ROW.sub(lambda row: f"{row[1]}{joined(USUAL_STEPS[Reason(row[2])], _sentence)} |", page)
 
 
-def _rank_table(title: str, ranks: list[Rank]) -> str:
-    text = f"\n### {title}\n\n| rank | finding | why it stands here |\n| --- | --- | --- |\n"
-    for number, rank in enumerate(ranks, start=1):
-        text += f"| {number} | {rank.finding} | {rank.why} |\n"
-    return text
+def _rank_list(title: str, ranks: list[Rank]) -> str:
+    items = (f"{number}. {rank.finding}\n" for number, rank in enumerate(ranks, start=1))
+    return f"\n### {title}\n\n{''.join(items)}"
 
 
 def _sentence(step: Step) -> str:
