@@ -4,6 +4,10 @@
 interpreter, the part of its standard library that a service needs, the packages in the folders
 PACKAGES, and the shared libraries that any of them is linked with. There is no shell, no package
 manager, no compiler and no test in what it makes.
+
+Deleting files from a base image would not do, because they remain in its lower layers. The script
+keeps dpkg's entries for the copied files, so that scanners find them. ``cyclonedx-bom`` lists the
+packages that are really in the image.
 """
 
 from __future__ import annotations

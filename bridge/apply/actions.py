@@ -1,4 +1,11 @@
-"""Carries out a plan, action by action. Each action first checks its preconditions."""
+"""Carries out a plan, action by action. Each action first checks its preconditions.
+
+Renewals come first. Rollouts, marks and removals follow. A cycle then mirrors new versions for at
+most 2 s, so services roll while the others are still being mirrored. While services wait for
+``max_in_flight``, it mirrors for only 0.25 s: a rollout takes several cycles, so long cycles would
+keep its place taken. Issuing comes last, because it may wait for a database. No action begins after
+10 s.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Switches aliases, and holds the values that Vault issues only once for that purpose."""
+"""Switches aliases, and holds the values that Vault issues only once for that purpose.
+
+Other tools' labels are saved on the versions before an alias is removed, so that a crash does not
+lose them. Such a label may grant access, so the guard allows only what the former alias had.
+"""
 
 from __future__ import annotations
 

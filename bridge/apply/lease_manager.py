@@ -8,6 +8,14 @@ Each irreversible write has three steps, in this order:
 
 A bridge that was suspended or slow during its read therefore writes nothing after another one has
 become the leader.
+
+A credential that ``precheck`` refuses is still stored as a Docker secret, already set aside. The
+count of failures then survives a restart. Otherwise a bridge in a crash loop could create users
+without limit.
+
+An unreachable database proves nothing, and neither does a ``pg_hba.conf`` that excludes the bridge.
+From twice ``rollout.timeout`` before the credential in use expires, the bridge rolls a new one out
+unchecked, since waiting would cause an outage.
 """
 
 from __future__ import annotations

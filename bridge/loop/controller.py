@@ -1,6 +1,19 @@
 """Runs cycles, forever or until nothing is left to do, and waits between them.
 
 A swarm event or a stop request cuts a wait short.
+
+At ``max_rps: 50``, reading 400 paths takes 8 s. A cycle waits only 2 s for them, and a decision
+with unread paths must be repeated. So the first cycle of ``sync`` waits for the rest, reads the
+whole swarm again, and decides once. It waits for as long as ``max_rps`` needs, and a second more.
+The limits are a tenth of ``--timeout``, and the renewal of the leader's lease after 10 s. A longer
+read has a cycle every 10 s.
+
+It does not wait if another bridge leads, or if the swarm shows possible work: a lease, a request, a
+secret without a version, or a service that is changing.
+
+``sync`` imports the code for plan files, templates and the status in Vault only if it uses them. It
+always imports all rules and all kinds of sources, since the swarm may have versions of a secret
+that is no longer configured.
 """
 
 from __future__ import annotations

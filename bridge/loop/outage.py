@@ -2,6 +2,15 @@
 
 A call to a manager without a quorum hangs for 20 s or more, and the cycle with it. The leader's
 lease cannot be renewed then either, so leader and standbys alike do this.
+
+The thread takes over after a failed cycle, or after 1 s without an answer from the engine. It uses
+the last read of the swarm.
+
+- It renews the leases and custody tokens of the generations in use, of rollback targets, and of
+  those that a service may yet get. It renews none that is retiring.
+- The leader adds each generation that it stores to that last read. The thread can thus make a new
+  custody token permanent, even if the outage begins just afterwards.
+- A standby keeps reading the swarm for this purpose, if there are leases.
 """
 
 from __future__ import annotations

@@ -1,6 +1,30 @@
 """Turns an observation into a plan that may be carried out: decides, and reads again before writes.
 
-``docs/design/cost.md`` says which write needs which read, and why that is enough.
+``docs/design/cost.md`` says which write needs which read.
+
+An update rests on its own service, on the labels of that service's versions, and on pauses and
+approvals. All of these are read afresh, and the update itself is a compare-and-set. It also rests
+on ``max_in_flight``, but the services in flight have open records, so every cycle reads them
+anyway. If a spec names an unknown Docker secret, or a node has changed, the whole swarm is read.
+
+One thing can be missed: a service outside the group that has just begun to use one of its versions.
+The bridge then acts as if that deploy had come a moment later, which it cannot rule out in any
+case. Nothing that the service uses is removed, revoked or called unused, because those actions read
+everything.
+
+The bridge does not wait for the events of its own writes. It reads each object that it has written
+in the next cycle. If a write finds that somebody else was quicker, the next read is a full one.
+
+A full read of 1,000 services takes a good part of a second, so its first answer is already that old
+when it ends. It therefore serves further writes for three times its duration, and for at most 1 s.
+Events and the bridge's own writes are applied to it meanwhile. In a small swarm that time is too
+short to matter.
+
+While services wait for ``max_in_flight``, each of them will need a full read for its former
+version. The bridge then collects these writes. It pauses between two such reads for the duration of
+one read times the number of waiting services, and for at most 30 s. Some writes are never
+postponed: issuing, ``--revoke-first``, an adoption, and the switch of an alias that holds a bad
+value.
 """
 
 from __future__ import annotations

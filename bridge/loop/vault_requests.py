@@ -2,6 +2,11 @@
 
 A request's labels and its answer are one compare-and-set write to the state config. It succeeds
 only while the log is as it was read, so neither a crash nor a second leader repeats a request.
+
+The state config also records how far the leader has got. That position is not kept in Vault,
+because a restore would move it back. It is normally the last answered version. If Vault no longer
+has that version, the position is a time on Vault's clock, because Vault reuses version numbers
+after a restore.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 ``report/notifications`` decides what to send. Each receiver has its own thread with a bounded
 queue and retries, so a hanging receiver delays neither other receivers nor a cycle.
+
+These are daemon threads, because Apprise's own thread pools block the exit. Apprise's log
+is discarded, because it quotes URLs.
 """
 
 from __future__ import annotations

@@ -6,7 +6,8 @@
 3. Each connection carries one request. Only ``GET`` and ``HEAD`` are answered, and no body is read.
 4. Responses are built one at a time, from values that the cycles have stored.
 
-uvicorn serves the requests; this module adds the connection limit, the timeout and TLS.
+uvicorn serves the requests; this module adds the connection limit, the timeout and TLS. Slow
+clients cannot block uvicorn as they block threaded servers.
 """
 
 from __future__ import annotations

@@ -2,6 +2,16 @@
 
 Vault returns a credential only once, so only the process that issued it can log in with it. Each
 database has its own thread, so that one that hangs delays neither a cycle nor another database.
+
+The label ``dead`` records that the database refuses a credential. It counts towards repeated
+losses. Its lease is renewed while services have it, because their open connections may still work.
+A dead static password is never mirrored again.
+
+MySQL's error for a lost user is ambiguous, so it counts only for a credential that MySQL has
+accepted from this process before.
+
+A new leader has no password for ``precheck``. It does not issue a credential just to get one,
+because that would restart services (I5).
 """
 
 from __future__ import annotations

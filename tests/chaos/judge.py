@@ -1,4 +1,31 @@
-"""The judgements of a chaos run. They read the record, and nothing that the bridge has stored."""
+"""The judgements of a chaos run. They read the record, and nothing that the bridge has stored.
+
+These are the violations:
+
+- refused login: a task used a credential or certificate that was invalid, and the schedule had not
+  made it so.
+- not recovered: a service lacks tasks, or a task has a dead or outdated credential, later than the
+  bound after the last fault: one lookup period, twice ``rollout.timeout``, and the time of the
+  rollouts. Or a secret is not ``Synced`` three minutes after the recovery, or the last deploy
+  brings no working, current credentials.
+- user left over: by that time PostgreSQL has a dynamic user that no task has.
+- false claim: ``status`` or the status in Vault said ``unused``, and a task or spec had that
+  version afterwards. Or it said ``Synced``, although a login was refused, or an older version ran,
+  for 18 s before, unless it named that task and its node, which was down.
+- job disturbed: the migration ran although no deploy had asked for it, or was stopped outside an
+  outage.
+- needless rollback: the timer or worker returned to an older version after a minute without an
+  outage, a lost credential or a failed login.
+- false report: ``evidence --report`` has a fault, leaves anything unverified but a loss of the
+  state config that did happen, lacks a version that tasks used, counts a first version, calls a bad
+  value good, or has no period in which two versions both worked. Or it ends the period of a user
+  that PostgreSQL still has, calls that rotation good, or lists no failure.
+- refused by the guard: with ``--guard``, a guard refused a request, or failed on one.
+
+The 18 s exclude outages and the 30 s after each. For a dropped user, both they and the bound begin
+with the next renewal. From a secret's third loss on, the bound begins after the pause between
+replacements, which is 30 s to 3 min.
+"""
 
 from __future__ import annotations
 

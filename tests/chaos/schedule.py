@@ -4,6 +4,9 @@ It leaves out what no bridge can survive:
 
 - Vault is never sealed for as long as a lease lasts.
 - No bridge is killed while there is no quorum: its successor could not learn of the leases.
+
+Runs under two minutes have no bad role and no power-off, and those under one minute no removals.
+Half of all losses hit one secret.
 """
 
 from __future__ import annotations

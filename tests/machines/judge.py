@@ -1,4 +1,17 @@
-"""Compares the bridge's claims with what the engine and the tasks showed."""
+"""Compares the bridge's claims with what the engine and the tasks showed.
+
+These are the violations:
+
+- wrong verdict: a version that works was set aside, or the bad one was called good.
+- ``unused`` too early: the spec or a task had the version afterwards, even on a node that is down,
+  or a task logged in with it.
+- refused login: PostgreSQL refused a credential that a running task had.
+- repeated bad value: the bad version was rolled out more than once.
+- failed requests: more failed in ``kv``, ``bad-value`` or ``database`` than in ``by-hand``; if that
+  did not run, any.
+- no end: a step took over 15 minutes. A KV rotation ends when the new version is good, the former
+  one is ``unused``, and both machines answer ten times in a row with the new one.
+"""
 
 from __future__ import annotations
 

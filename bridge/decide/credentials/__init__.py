@@ -1,1 +1,18 @@
-"""Rules for leased credentials: when to issue, renew and revoke them."""
+"""Rules for leased credentials: when to issue, renew and revoke them.
+
+A service that has lost two credentials starts only if one update replaces both (I17). These rules
+ensure that:
+
+- When a lease is lost, the bridge looks up the other leases of its services. Their update waits
+  until each missing lease is confirmed by a second lookup.
+- It does the same when a task fails in a rollout, before it gives the verdict.
+- All lost credentials are issued in the same cycle.
+- A replacement joins any update of its service, even a rollback.
+- While one of a service's credentials is dead, its failures count against no other secret. That
+  secret's version is neither set aside nor rolled back. It is judged once the service has the
+  replacement, and other services get it meanwhile.
+- While a service is locked out, the retries of all secrets fall on the same moments. A retry also
+  comes at once when another of the service's credentials is replaced.
+- A lease of a formerly configured role counts like any other while a service has it, as after a
+  rollback to it.
+"""

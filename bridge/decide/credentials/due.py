@@ -1,4 +1,14 @@
-"""Work out when the next generation of a credential is due."""
+"""Work out when the next generation of a credential is due.
+
+For ``lease.rotate_on``, the bridge compares two of Vault's timestamps: that of the write, and that
+of the newest generation. It needs no record of the requests that it has seen, and reading a request
+twice makes only one generation.
+
+A request is answered only by a credential that was made after it, whoever asked. A static password
+may be older than its Docker secret, as when Vault has rotated the role by itself. Services get that
+password first, since they are locked out. The request stays open, and the next generation answers
+it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,20 @@
-"""Describe the next generation of a credential: its number, name, labels and static role."""
+"""Describe the next generation of a credential: its number, name, labels and static role.
+
+A static pair alternates between two roles, here from A to B. It has no third role, which matters in
+four cases:
+
+- Services crash on B after their bake, before it is good. The next rotation would take A, which has
+  the last good password. So the bridge first sets B aside for all services. They roll back to A,
+  and B is rotated. It takes A after all if A's password expires within twice ``rollout.timeout``,
+  since services could not leave it in time. It also takes A if a held job has B, since B would
+  never become free.
+- A service is locked out on a former password of B, and others have its present one. The next
+  generation takes A if no service has that, even if its password was good.
+- An operator has rolled back from B. The next generation takes B, even if its password was good.
+- Services are split between A and B. No role is idle. If each generation has failed on a different
+  service, even ``rollback`` may be unable to bring all services to one of them. No successor can
+  follow B once a service has baked on it, so one that failed on both tries it again.
+"""
 
 from __future__ import annotations
 

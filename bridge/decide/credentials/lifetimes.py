@@ -1,4 +1,9 @@
-"""Find out when a credential ends, even if Vault is silent or its source is not configured."""
+"""Find out when a credential ends, even if Vault is silent or its source is not configured.
+
+Many engines do not show a maximum TTL in their roles. So ``stage`` takes a lease to be at its
+maximum if a renewal grants less than 90 % of its first TTL, or of the role's ``default_ttl`` if
+that is lower.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,15 @@
 
 Each replacement restarts services, so repeated losses lengthen the pause between two of them. The
 pause stays short, because those services have no working credential meanwhile (I17).
+
+Somebody may be revoking credentials on purpose, but a hard limit would leave a service locked out.
+From the third loss within an hour, the pause is 30, 60, 120 and then always 180 s.
+
+After the replacement, ``LeaseUnstable`` stays as a notice. Otherwise losses that cause no wait
+would never be reported.
+
+A request or the replacement of another credential of the service ends the wait. A request also ends
+the backoff after Vault has refused to issue a credential.
 """
 
 from __future__ import annotations

@@ -4,6 +4,12 @@ A credential is marked ``retiring`` and its lease is shortened once, to ``grace`
 expires it even if the bridge dies. The bridge confirms the expiry before it revokes the custody
 token and removes the Docker secret. If Vault cannot shorten a credential, the bridge revokes it
 after the grace.
+
+A good credential is not kept if all services of a newer one are scaled to 0, because they may stay
+so for ever.
+
+A credential whose Docker secret and alias were removed is retired once it is unused, since no
+service could return to it.
 """
 
 from __future__ import annotations

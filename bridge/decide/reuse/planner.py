@@ -1,8 +1,7 @@
 """Makes the plan of a cycle from a decision about what has changed, and from earlier results.
 
 The plan equals that of ``decide`` for the whole world, but for the order of its reports, and
-that versions are mirrored last, as ``apply`` does anyway.
-``docs/design/cost.md`` says why.
+that versions are mirrored last, as ``apply`` does anyway. The package's docstring says why.
 """
 
 from __future__ import annotations

@@ -1,4 +1,20 @@
-"""Splits a decision by secret and service, and says for how long each part stays true."""
+"""Splits a decision by secret and service, and says for how long each part stays true.
+
+A secret of the bridge that all services take, such as a CA bundle, would make the whole swarm one
+group. So a secret with three or more services links none of them while it is *at rest*: it is not
+leased, its newest version is good, it is ``Synced``, and nothing is due or held for it. A service's
+group then has that secret's versions, but not its other services.
+
+The decision about such a group gives a partial result for the shared secret. One further service
+with a running task is included, since the group's own may have none. The partial result must equal
+the earlier whole one, apart from the tasks and phase of the group's services. The other services
+are unchanged, so the whole result is then the same too. A rule about a secret at rest must
+therefore ask either whether *any* service does something, or whether *all* do.
+
+All services of the secret are decided if the results differ, or if the secret itself changes. That
+also happens once when a service stops needing one of its versions, as with the first update after a
+rotation of the shared secret.
+"""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 Each service, Docker secret and configured secret has keys: its own id and names, and those that it
 mentions. Objects that share a key are linked. No rule looks beyond the objects that are linked to
 its subject, directly or through others, so each such group can be judged by itself.
-``docs/design/cost.md`` lists the exceptions.
+``decide/reuse/__init__.py`` lists the exceptions.
 
 A secret that all services take would make them one group. While it is at rest, a group may include
 it without its other services. The group's user must then expect a partial result for that secret.

@@ -2,6 +2,10 @@
 
 ``page_of`` builds a frozen view, and ``render`` turns it into HTML. Both are pure: the time is an
 argument.
+
+The page is one document without a framework, so that it can be audited. A content security policy
+is the second defence after escaping. Its links use Vault's older UI paths, which all versions
+accept.
 """
 
 from __future__ import annotations

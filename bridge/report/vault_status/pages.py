@@ -1,4 +1,9 @@
-"""Condenses the secrets of an instance into a few pages of rows, which ``list`` reads."""
+"""Condenses the secrets of an instance into a few pages of rows, which ``list`` reads.
+
+A checksum of a secret's name selects its page. A change thus rewrites one page, and the pages need
+not be read at the same instant. Pages are written before the queued status documents, and the
+heartbeat confirms both separately. So neither ``list`` nor ``wait`` delays the other.
+"""
 
 from __future__ import annotations
 

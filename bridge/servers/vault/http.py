@@ -6,6 +6,11 @@ The cache of `vault proxy` and `vault agent` answers a repeated request with the
 credential, and renews on its own whatever it has seen issued or renewed. So each request carries a
 nonce, an answer from a cache is refused, a new token is evicted from the cache, and the answer to a
 renewal is wrapped.
+
+All requests share ``vault.max_rps``. Each takes the next of evenly spaced slots. Polls and writes
+of the status wait for theirs. A cycle's own requests, and the read that confirms a version before
+an update, go up to 0.25 s before their slots. So they pass whatever waits, and later polls make up
+for them. A sliding window keeps every second within ``max_rps``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""A path of any engine: each generation is its answer to one request, with a lease."""
+"""A path of any engine: each generation is its answer to one request, with a lease.
+
+For ``leased`` and ``pki``, the whole request is part of the source's identity. Without their label
+layout, an older release would take their Docker secrets for somebody else's, and go on without
+them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Checks a certificate request against the policy, the role, the issuer and the clocks."""
+"""Checks a certificate request against the policy, the role, the issuer and the clocks.
+
+No API shows a policy's ``allowed_parameters``, so ``check`` has to try the request. It does so if
+the policy lacks the rule for issuers, which marks it as outdated. The request has a value that the
+engine cannot parse, so nothing is issued, and a 403 can only come from the policy.
+"""
 
 from __future__ import annotations
 

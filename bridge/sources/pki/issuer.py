@@ -1,4 +1,11 @@
-"""Reads the issuers of a source's certificates, and determines whether they are usable."""
+"""Reads the issuers of a source's certificates, and determines whether they are usable.
+
+The bridge detects an unusable issuer by polling, and not by failed requests. So no backoff delays
+the first certificate from the next issuer.
+
+A poll reads only the role's present issuer. Any other issuer is read when the certificate is looked
+up, and is found by its fingerprint in the mount's public list.
+"""
 
 from __future__ import annotations
 
