@@ -1,6 +1,6 @@
 # The documents as a site: `make docs-site`. The navigation is docs/README.md: see docs/site.py.
 site_name: vault-swarm-bridge
-site_description: Rotates Docker Swarm secrets from HashiCorp Vault, with no downtime.
+site_description: Rotates Docker Swarm secrets from HashiCorp Vault or OpenBao.
 docs_dir: docs
 site_dir: build/site
 exclude_docs: "*.py"
@@ -10,7 +10,7 @@ hooks: [docs/site.py]
 theme:
   name: material       # supported until May 2027; its successor Zensical reads this file, but not the hooks
   font: false          # nothing is loaded from elsewhere
-  features: [navigation.tabs, navigation.sections, navigation.top, content.code.copy, search.highlight, toc.follow]
+  features: [navigation.tabs, navigation.sections, navigation.top, navigation.footer, content.code.copy, search.highlight, toc.follow]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default

@@ -23,13 +23,14 @@ _SHOWN = ("*.md", "LICENSE", "config/*", "compose/*")
 
 def on_config(config: MkDocsConfig) -> MkDocsConfig:
     """Build the navigation from the sections of docs/README.md and their links."""
-    nav: list[dict[str, Any]] = [
-        {"Start": ["README.md", f"{_OTHERS}README.md", "tutorial/first-rotation.md"]}
-    ]
+    nav: list[dict[str, Any]] = []
     _, *sections = (ROOT / "docs/README.md").read_text().split("\n## ")
     for section in sections:
         title, _, text = section.partition("\n")
-        pages = [link for link in _LINK.findall(text) if link.endswith(".md")]
+        links = [link for link in _LINK.findall(text) if link.endswith(".md")]
+        pages = [link.replace("../", _OTHERS) for link in links]
+        if not nav:
+            pages.insert(0, "README.md")
         nav.append({title: list(dict.fromkeys(pages))})
     config.nav = nav
     return config
