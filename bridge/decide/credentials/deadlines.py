@@ -1,4 +1,9 @@
-"""List each credential in use, with when it ends and whether anything will replace it.
+"""Lists each credential in use, with when it expires and whether anything will replace it.
+
+Say that `api` logs in with `db_v3`, whose lease reaches its maximum TTL at noon. That is one
+``Deadline``. Usually the bridge issues `db_v4` in time, and nobody needs to hear of it. But if an
+operator has paused `db`, the deadline has an ``Obstacle``: `api` will be locked out at noon unless
+somebody acts. The warnings and alarms about expiry are made from this list.
 
 The list starts from what specs, tasks and aliases hold, so it depends neither on the configuration
 nor on an answer from Vault. A replacement counts as coming only if that is known.

@@ -1,4 +1,17 @@
-"""Derive the life cycle stage of each generation from its labels and Vault's answers."""
+"""Says whether each credential that Vault has issued still works, and until when at most.
+
+One such credential is a *generation*. Say that `db_v3` holds a database user. Vault drops that user
+when its lease ends, or the token that it was issued to, its *custody token*. The version's labels
+name both, and the bridge looks both up:
+
+1. At first the token has a short TTL, so that a crash leaves no user behind: ``PROVISIONAL``.
+2. Once the bridge has renewed the token, `db_v3` is ``ALIVE``.
+3. After its services have moved to `db_v4`, it is ``RETIRING``, and then ``ENDED``.
+
+If somebody revokes the lease before that, the first lookup that misses it makes it ``DOUBTFUL``,
+and the second ``VANISHED``. A static password or a certificate has no lease, so its source says
+how it stands. Start at ``generation_of``; other modules renew, replace and revoke by its result.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,12 @@
-"""Adoptions that the guard refuses. They hold up nothing, and wait for other ``adopt_names``.
+"""Keeps an adoption that the guard refuses from holding up its secret, and retries it later.
 
-The request is stored as refused, so that the secret rotates again. It counts as pending once its
-entry has other ``adopt_names``: `adopt` may run before the bridge and its guard get that edit.
+Say that an operator adopts the hand-made Docker secret `old_pw` as a version of `db`. `adopt`
+stores a request, and the bridge carries it out by labelling `old_pw`. The guard, the proxy before
+the engine, allows that only if the entry of `db` lists `old_pw` in ``adopt_names``.
+
+While a request is pending, `db` does not rotate. So ``refused_by_guard`` marks it as refused, and
+notes the present ``adopt_names``. Once the operator deploys others, ``with_revived_adoptions``
+makes it pending again. It thus does not matter whether `adopt` or that deploy comes first.
 """
 
 from __future__ import annotations

@@ -1,8 +1,13 @@
-"""Revises verdicts by what a service's tasks have done since.
+"""Checks after a rollback whether the version that got the blame deserved it.
 
-A verdict is final once a task that started after the failure has stayed up on the former version.
-An older task proves nothing, since it may live on its open connections. If the service fails on the
-former version first, the verdict is withdrawn, and ``recovery`` tries both versions in turn.
+Say that the tasks of `api` crash on `db_v2`. The verdict blames that version: a label, its *mark*,
+sets it aside, and `api` is rolled back to `db_v1`. The new tasks on `db_v1` then show the cause:
+
+- One stays up. So `db_v2` was wrong, and the verdict is *final*.
+- One fails first. The database may just be down, so the verdict is withdrawn. The mark is then
+  *undecided*, and ``recovery`` tries both versions in turn.
+
+A task from before the failure proves nothing, since it may live on its open connections.
 """
 
 from __future__ import annotations
