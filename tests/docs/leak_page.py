@@ -7,7 +7,7 @@ from tests.docs.pages import blocks, sections
 PAGE = "docs/how-to/a-credential-leaked.md"
 
 COMMANDS = {
-    "window": ("", "--outside-windows"),
+    "window": ("If the rollout is delayed", "--outside-windows"),
     "value: write": ("A value in KV", "vault kv patch"),
     "value: destroy": ("A value in KV", "vault kv destroy"),
     "dynamic: rotate_on": ("A dynamic role", "vault kv put"),
