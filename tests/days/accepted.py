@@ -51,6 +51,13 @@ def _release_meets_a_failure(record):
     return row.event in ("release", "bad-release") and record.failures and is_held
 
 
+def _a_restart_has_left_one_task(record):
+    row = record.row
+    if (row.value, row.event) != ("revoked", "force") or not record.helped_at or row.count == 1:
+        return False
+    return sum(task.works for task in record.second("api", record.helped_at).tasks) == 1
+
+
 def _others_restart_doomed_tasks(record):
     row = record.row
     return row.faults > 0 and (record.writes or row.neighbour.startswith("second-key"))
@@ -121,6 +128,12 @@ ACCEPTED = (
         "Tasks fail after a release. An update would take `docker service rollback` away.",
         _release_meets_a_failure,
         {"an end": OPERATOR, "no harm": OPERATOR},
+    ),
+    Accepted(
+        "`--force` on a revoked password has left one task, on its open connections. Swarm may"
+        " begin an update with that one, so only an operator's `retry` risks it.",
+        _a_restart_has_left_one_task,
+        {"an end": OPERATOR},
     ),
     Accepted(
         "A deploy, `--force` or another secret replaces a task before it has failed.",

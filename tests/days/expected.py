@@ -26,12 +26,6 @@ FAULTS = (
         ("check-10-5-3,slow-pull,during",),
     ),
     Fault(
-        "`--force` on a revoked password takes a second slot before Swarm pauses. The bridge then"
-        " holds the good password until `retry`, to spare the last working task.",
-        {"an end"},
-        ("3-tasks,check-30-10-10,pool,revoked,slow,force,during,forces",),
-    ),
-    Fault(
         "Services wait for their turn on a revoked credential, after their tasks have exited with"
         " 0. Once `--force` restarts them, `status` exits with 0 although they still have no task.",
         {"an alarm"},
