@@ -5,6 +5,7 @@ from __future__ import annotations
 import uuid
 
 from tests.docs.pages import blocks, instead, script_of, sections, steps, yaml_blocks
+from tests.docs.printed import assert_shows_the_examples
 from tests.docs.stack_site import INSTALL
 from tests.support.processes import eventually
 
@@ -15,13 +16,14 @@ INCLUDE, ENTRIES, KINDS = yaml_blocks(sections(PAGE)[CONVERT])
 
 def install(site):
     """Follow the page's installation, with short waits."""
-    (commands,) = blocks(sections(PAGE)["Install the bridge"])
+    section = sections(PAGE)["Install the bridge"]
+    (commands,) = blocks(section)
     init, _, deploy = instead(commands, {"make install": INSTALL}).strip().rpartition("\n")
     site.sh(init)
     site.hurry()
     site.manager.edit("bridge.yaml", "at_rest: 30s", "at_rest: 1s")
     site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
-    site.sh(deploy)
+    assert_shows_the_examples(site.sh(deploy), section)
     configuration = site.manager.file("bridge.yaml")
     configuration.write_text(INCLUDE + configuration.read_text())
 

@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from tests.docs import hand_rotated
+from tests.docs.diffs import patched
 from tests.docs.hand_rotated import (
     ADOPT,
     CONVERT,
@@ -19,7 +20,8 @@ from tests.docs.hand_rotated import (
     PAGE,
     ROTATE,
 )
-from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps, yaml_blocks
+from tests.docs.pages import blocks, for_a_test, script_of, sections, steps, yaml_blocks
+from tests.docs.printed import assert_shows_the_examples
 from tests.docs.stack_site import DATABASE, LEAVE, site
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
@@ -36,16 +38,8 @@ def _example(step, language):
     return text
 
 
-def _patched(text, diff):
-    lines = diff.splitlines(keepends=True)
-    before = "".join(line[1:] for line in lines if line[0] != "+")
-    after = "".join(line[1:] for line in lines if line[0] != "-")
-    return instead(text, {before: after})
-
-
 def _assert_shows_the_example(output, step):
-    for line in _example(step, "text").splitlines():
-        assert " ".join(line.split()) in " ".join(output.split())
+    assert_shows_the_examples(output, sections(PAGE)[step])
 
 
 class Team:
@@ -140,6 +134,8 @@ class Team:
         assert yaml.safe_load(self.entries_file().read_text()) == yaml.safe_load(ENTRIES)
         for line in _example(NAME_ALIASES, "diff").splitlines():
             assert not line.startswith("+") or line[1:] in output
+        entries = self.entries_file()
+        entries.write_text(patched(entries.read_text(), _example(CONVERT, "diff")))
         self.site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{KINDS}")
         self.done.append("kind: job")
 
@@ -161,12 +157,19 @@ class Team:
         return output
 
     def deploy_the_edited_file(self):
-        contents = self.site.file("db_password_v2"), self.site.file("api_key")
-        self.stack = self._runnable(_patched(self.example, _example(NAME_ALIASES, "diff")))
+        targets = ("db_password_v2", "api_key", "tls.crt", "tls.key")
+        contents = [self.site.file(target) for target in targets]
+        self.stack = self._runnable(patched(self.example, _example(NAME_ALIASES, "diff")))
         self.deploy()
         self.done.append("external: true, name:")
         self.settle()
-        assert (self.site.file("db_password_v2"), self.site.file("api_key")) == contents
+        assert [self.site.file(target) for target in targets] == contents
+
+    def replace_the_certificate(self):
+        self.sh("echo new-cert > tls.crt; echo new-key > tls.key")
+        self.site.follow(PAGE, "Replace the certificate")
+        assert self.site.file("tls.crt").strip() == "new-cert"
+        assert self.site.file("tls.key").strip() == "new-key"
 
     def take_a_secret_away_and_remove_a_service(self):
         self.stack["services"]["pay"]["secrets"].remove("db_password_v2")
@@ -227,6 +230,7 @@ def _first_days(site):
     team.move_in()
     _assert_shows_the_example(team.rotate("second"), ROTATE)
     team.deploy_the_edited_file()
+    team.replace_the_certificate()
     team.take_a_secret_away_and_remove_a_service()
     return team
 
