@@ -282,7 +282,11 @@ def _log() -> Iterator[str]:
     yield ""
     yield "## Events"
     yield ""
-    yield from event_table()
+    usual = "`secret`, `version`, `rotation`, `reason`, `message`"
+    yield f'In the last column, "standard" stands for {usual}.'
+    yield ""
+    for row in event_table():
+        yield row.replace(f"| {usual} |", "| standard |")
 
 
 # --- the commands ---------------------------------------------------------------------------------

@@ -8,6 +8,11 @@ ones, they are left on a branch, and their numbers are used again. There are two
   nothing shows whether it was given to its end, or at all. That is a ``LostEnd``.
 
 An inserted record looks different: the record whose number it shares is no ``leads``.
+
+A killed bridge leaves only the records of one cycle. So a branch counts as a loss, even if no
+record says so, once it has both the start and the end of a rollout, or spans more than ten minutes.
+This finds a restore that the leader could not notice, and the forks of releases up to 0.7.0. A
+shorter branch cannot be told from a crash, and is a note.
 """
 
 from __future__ import annotations

@@ -8,6 +8,10 @@ The lease is stored in the labels of a Docker config, which are written with com
 2. Another bridge takes it over after seeing it unchanged for its whole duration, or at once if the
    swarm or the kernel shows that its holder has exited.
 3. Each bridge measures durations with its own clock. The clocks of two machines are never compared.
+
+The lease cannot be shorter: Swarm's own leader election blocks writes for about 20 s, and the lease
+would change hands each time. A node that is down does not prove that the leader has exited, since
+it may only be cut off.
 """
 
 from __future__ import annotations

@@ -2,6 +2,12 @@
 
 The wall clock gives the time for display, and for comparison with servers' dates. It may be set
 forwards or back by hours. The boot clock cannot be set.
+
+A lease's expiry is counted from the moment the request was sent.
+
+Dates in labels may come from another machine's clock. The bridge compares such a date with its own
+clock once, when it first sees it, and counts elapsed time from there. If the clock is wrong at
+start-up, those durations are wrong by the same amount.
 """
 
 from __future__ import annotations

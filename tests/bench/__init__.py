@@ -1,4 +1,8 @@
-"""The programs behind ``make bench``."""
+"""The programs behind ``make bench``.
+
+``bulk`` and ``speed crowded`` take ``--sizes`` for a quicker run, ``--tree`` to measure another
+checkout, and ``--profiles`` for cProfile's files.
+"""
 
 from tests.support.isolation import forget_host_settings
 

@@ -1,4 +1,24 @@
-"""Carries out a schedule on the servers, and records what each fault has hit."""
+"""Carries out a schedule on the servers, and records what each fault has hit.
+
+- rotate: a new KV version, or a write to ``rotate_on``, for up to three secrets.
+- bad value, bad role: a KV login that does not work, or a role whose users cannot log in; corrected
+  later.
+- deploy: ``render`` and ``docker stack deploy``, with a new release of one service.
+- deploy unchanged: ``docker stack deploy`` of the second stack: every 40 s while there is a quorum,
+  and once after the recovery.
+- kill leader: ``kill -9``, and a restart within 5 s.
+- kill guard: with ``--guard``: ``kill -9`` of the leader's guard, and a restart within 5 s.
+- cut off, power off managers: no quorum for 30 to 90 s, or a third of a short run.
+- seal Vault: for up to 12 s.
+- revoke: a lease or certificate in use is revoked, or a static role rotated; once, the leases of
+  all six dynamic secrets.
+- drop user: a user in use is dropped behind Vault's back.
+- remove unused secrets: ``docker secret rm`` of all, once a minute while there is a quorum.
+- remove unused configs: with every fourth of those, the same for configs; ``resume`` follows within
+  8 s.
+- failed revocation: after the recovery, a user that owns a table is rotated; later the table is
+  dropped and the user revoked.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""A day's outcome as JSON, the summary of many, and the differences between two runs."""
+"""A day's outcome as JSON, the summary of many, and the differences between two runs.
+
+``make days`` ends with a table of these results, by the number of faults:
+
+- clean: keeps all promises.
+- excused: breaks a promise that binds it, within the price of an accepted exception.
+- counted: breaks only promises that do not bind it.
+- failed: breaks a promise that binds it, and no exception covers that.
+"""
 
 from __future__ import annotations
 

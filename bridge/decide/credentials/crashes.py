@@ -2,6 +2,13 @@
 
 Crashes are a suspicion and no proof. The credential stays valid and remains a rollback target, and
 its successor passes windows, approvals and waves like any other.
+
+Further tries depend on that successor:
+
+- If it fails while the crashes go on, the next comes after 20 minutes, and twice as long each time.
+- If it fails but the crashes stop, the rest of the usual three tries follow.
+- If it becomes good and the crashes return, the bridge issues up to three generations in a row. The
+  count starts again once a task has run for ten minutes before it crashes.
 """
 
 from __future__ import annotations

@@ -3,6 +3,17 @@
 The context has the last read of the swarm and fresh answers of Vault. Only renewals follow from it:
 they need no leader, because repeating one does no harm. The first renewal of a custody token makes
 it permanent, which is safe once its Docker secret is known to exist.
+
+There are three limits:
+
+- The last read is only in memory. A bridge that is renewing always reports itself healthy, so that
+  no health check restarts it.
+- A bridge cannot tell a lost quorum from being cut off alone. It may renew a lease that another
+  leader has retired since. To avoid that, it looks each lease up first, and skips one that was
+  shortened. It cannot see the shortening if ``lease.grace`` is nearly a whole TTL or more. The
+  leader then revokes the lease, once it finds it renewed after its grace.
+- Another bridge may still be leading. A bridge writes the deadline into the heartbeat in Vault
+  only when no other bridge has written ``Running`` there for 75 s.
 """
 
 from __future__ import annotations

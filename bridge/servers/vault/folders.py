@@ -1,4 +1,8 @@
-"""Reads many KV v2 paths at once: their names, and on OpenBao their metadata."""
+"""Reads many KV v2 paths at once: their names, and on OpenBao their metadata.
+
+OpenBao's folders are polled with ``LIST detailed-metadata``. ``SCAN`` has no page limit, and needs
+a broader grant.
+"""
 
 from __future__ import annotations
 
