@@ -140,3 +140,34 @@ def test_a_login_that_the_restore_itself_brings_back_is_named(shop, issue):
     shop.serve(issue()[0])
     revoke()
     assert not any(map(shop.accepts, (revoked, present)))
+
+
+def _add_health_check(shop, password):
+    """MariaDB's image creates these accounts, with another password on each volume."""
+    for host in ("127.0.0.1", "::1", "localhost"):
+        shop.execute(f"create user healthcheck@'{host}' identified by '{password}'")
+
+
+@pytest.mark.parametrize("shop", ["mariadb"], indirect=True)
+@pytest.mark.parametrize("is_in_dump", [True, False])
+def test_the_health_check_of_a_new_volume_still_logs_in(shop, issue, is_in_dump):
+    if is_in_dump:
+        _add_health_check(shop, "former")
+    shop.execute(f"create or replace view `{DATABASE}`.offers as select 1")  # loads at once
+    shop.script("setup")
+    _dump(shop, "--routines")
+    shop.close()
+    shop.start_empty(shop.folder / "second")
+    _add_health_check(shop, "present")
+    _load(shop)
+
+    output = shop.script("setup", "--dry-run") + shop.script("setup")
+    assert not re.search("[0-9A-F]{40}", output)
+    shop.sh(r"{ cat client.cnf; printf 'user=healthcheck\npassword=present\n'; } > health.cnf")
+    for route in ("--protocol=socket", f"-h 127.0.0.1 -P {shop.port} --ssl"):
+        shop.sh(f"mariadb --defaults-file=health.cnf {route} -e 'do 0'")
+    ((grant,),) = shop.execute("show grants for healthcheck@localhost")
+    assert grant.startswith("GRANT USAGE ON")
+    shop.serve(issue()[0])
+    # A needless statement would reach the replicas, which have passwords of their own.
+    assert "healthcheck" not in shop.script("setup", "--dry-run")

@@ -11,6 +11,22 @@ locking="Priv = JSON_SET(Priv, '\$.account_locked', TRUE)"
 
 client_can_grant_kill() { client_has "$right_to_kill"; }
 
+# The image's health check logs in with a password from a file in its volume, which no dump replaces.
+# SHOW CREATE USER answers from memory, and so has that password's hash until the reload.
+statements_to_keep_health_check() {
+  for host in 127.0.0.1 ::1 localhost; do
+    is_loaded healthcheck "$host" || continue
+    shown=$(ask "SHOW CREATE USER healthcheck@'$host'") || exit 1
+    hash=$(printf '%s\n' "$shown" | sed -n "s/.* BY PASSWORD '\([*][0-9A-F]\{40\}\)'.*/\1/p")
+    row=$(ask "SELECT Priv FROM $account_table WHERE User = 'healthcheck' AND Host = '$host'") || exit 1
+    # A needless statement would reach the replicas, which have passwords of their own.
+    if [ -z "$hash" ] || contains "$row" "$hash"; then continue; fi
+    echo "INSERT INTO $account_table VALUES ('$host', 'healthcheck'," \
+      "JSON_OBJECT('plugin', 'mysql_native_password', 'authentication_string', '$hash'))" \
+      "ON DUPLICATE KEY UPDATE Priv = JSON_MERGE_PATCH(Priv, VALUES(Priv));"
+  done
+}
+
 list_logged_passwords() {
   afterwards='then run this script again, and rotate'
   ! is_on general_log || echo "the general log gets every password that Vault sets, also its own, and this script" \

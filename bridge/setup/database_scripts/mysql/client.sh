@@ -37,7 +37,7 @@ change_with_password() {
   messages=$(printf '%s\n' "$@" | change 2>&1) || refuse "$(without_passwords "$messages")"
   [ -z "$dry_run" ] || without_passwords "$messages"
 }
-without_passwords() { printf '%s\n' "$1" | sed 's/Pw-[-0-9A-Za-z_]*/<password>/g'; }
+without_passwords() { printf '%s\n' "$1" | sed 's/Pw-[-0-9A-Za-z_]*/<password>/g; s/[*][0-9A-F]\{40\}/<hash>/g'; }
 
 @include passwords.sh@
 

@@ -11,6 +11,8 @@ locking="account_locked = 'Y'"
 # With GRANT OPTION on the server, a user can also grant a dynamic right that it lacks.
 client_can_grant_kill() { [ -n "$(where of_client 'right == "GRANT OPTION" && target == "*.*"')" ]; }
 
+statements_to_keep_health_check() { :; }  # the official image has no account for one
+
 list_logged_passwords() {
   ! is_on log_raw || echo "with log_raw, the general log gets every password, and this script cannot prevent it" \
     "=> SET PERSIST log_raw = OFF; then run this script again, and rotate"

@@ -41,6 +41,8 @@ can_reload() { client_has RELOAD || client_has FLUSH_PRIVILEGES; }
 
 reload_accounts() {
   find_returning_users
+  keeping=$(statements_to_keep_health_check)
+  [ -z "$keeping" ] || change_with_password "$keeping"
   # MariaDB's ALTER USER works only after the reload, when a revoked password would already be valid.
   {
     while read -r returning_user host; do
