@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -86,6 +87,51 @@ def test_a_routine_hides_no_session_and_exposes_none(shop, issue, performance_sc
         shop.request(present)
         with pytest.raises(shop.error):
             shop.request(former)
+
+
+@both
+def test_leaving_names_the_objects_that_fail_in_a_copy_and_both_cures_work(shop, issue):
+    shop.script("setup")
+    login, revoke = issue()
+    shop.migrate(login, 1)
+    revoke()
+    static = f"{DATABASE}_static", shop.script("leave", "2>/dev/null").strip()
+    output = shop.script("leave", "--remove-access")
+    shop.dump()
+    shop.sh("mv dump dump.sql")
+
+    shop.migrate(static, 2)
+    with shop.connect(static) as connection:
+        run(connection, "drop function total", "create function total() returns int return 1")
+    shop.serve(static)
+    after_the_cure = shop.script("leave", "--remove-access")
+    shop.dump()
+
+    shop.close()
+    shop.start_empty(shop.folder / "second")
+    static = shop.add_user(static[0], f"all on `{DATABASE}`.*")
+    shop.sh(f"{shop.client} {DATABASE} < dump.sql || true")
+    with pytest.raises(shop.error, match="1449"):
+        shop.serve(static)
+    named = re.findall(r"(?m)^  the (\w+ \w+) runs as", output)
+    assert named == ["routine total", "trigger recorded", "view offers"]
+    assert "WARNING" not in after_the_cure
+    shop.sh(re.search(".* dump.sql > copy.sql", output)[0])
+    for dump in ("copy.sql", "dump"):
+        shop.sh(f"{shop.client} {DATABASE} < {dump}")
+        shop.serve(static)
+
+
+@both
+def test_the_dry_run_says_that_alter_view_fails(shop, issue):
+    output = shop.script("setup", "--dry-run")
+    shop.script("setup")
+    with shop.connect(issue()[0]) as connection:
+        with pytest.raises(shop.error, match="denied"):
+            run(connection, "alter view offers as select 1")
+        remedy = re.search(r"ALTER VIEW.*\n +remedy: write ([A-Z ]+)", output)[1]
+        run(connection, f"{remedy} offers as select 1")
+        shop.request(connection)
 
 
 def follow_recipe_of_0_4_0(shop, password, rights):

@@ -45,11 +45,13 @@ main() {
       [ -z "$admin_user" ] || refuse "This Vault has no $mount/config/$name, but @admin@ exists." \
         "Correct VAULT_ADDR or --mount. If no Vault uses that account, drop it yourself."
       echo "There is neither $mount/config/$name nor @admin@." >&2
+      warn_of_definers >&2
       return
     fi
     step "drop Vault's account" drop_admin
     step "delete the role and the connection in $mount/" delete_from_vault
     echo "Vault creates no more users with $mount/roles/$name. @static@ keeps its password and its rights." >&2
+    warn_of_definers >&2
     return
   fi
 

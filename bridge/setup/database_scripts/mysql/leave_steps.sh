@@ -27,3 +27,26 @@ drop_admin() {
 @include remove.sql@
 STATEMENTS
 }
+
+# A dump of the database has its views and triggers, but not the accounts that they run as.
+warn_of_definers() {
+  sql >"$work/defined" <<'STATEMENTS'
+SELECT CONCAT('  the ', object, ' runs as ', account) FROM (
+@include definers.sql@
+) AS definers WHERE home = '@database@' AND account NOT LIKE 'root@%' AND SUBSTRING_INDEX(account, '@', 1) <> '@static@'
+  AND (account LIKE 'v-%' OR SUBSTRING_INDEX(account, '@', 1) = '@user@') ORDER BY 1;
+STATEMENTS
+  [ -s "$work/defined" ] || return 0
+  definers=$(sed 's/.* runs as //; s/@[^@]*$//; s/[^-A-Za-z0-9_]/./g' "$work/defined" | sort -u | paste -sd'|' -)
+  cat <<TEXT
+
+WARNING: these objects still run as former users. They work here as long as you keep those accounts.
+A dump of @database@ lacks the accounts, so on a new server the objects fail with error 1449.
+$(cat "$work/defined")
+To cure that, stop writes, log in as @static@, drop each object, and create it again without DEFINER.
+Then run this script with --remove-access again, which lists the objects that are left.
+Until then, create @static@ on the new server, with the same host and rights, and load this copy of the dump:
+  LC_ALL=C sed -E '/^(\/\*!|CREATE )/s/DEFINER=\`($definers)\`/DEFINER=\`@static@\`/' dump.sql > copy.sql
+If your migrations have a user of their own, take that one in place of @static@.
+TEXT
+}

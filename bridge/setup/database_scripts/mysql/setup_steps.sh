@@ -297,6 +297,10 @@ list_stays() {
     describe '' "the client's user cannot grant it; if the application needs it, run this script as one that can"
   where judged 'reason == "unquotable"' | apply beyond of_creation - |
     describe '' "Vault's statements cannot hold that name; rename the object, or grant the right on its database"
+  if [ -n "$(where of_creation 'right == "CREATE VIEW"')" ]; then
+    echo "ALTER VIEW in a migration, which fails on each view that an earlier user has defined" \
+      "=> write CREATE OR REPLACE VIEW, and name no DEFINER"
+  fi
   sql <<'STATEMENTS'
 @include stays.sql@
 STATEMENTS

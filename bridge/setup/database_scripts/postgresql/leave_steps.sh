@@ -22,3 +22,4 @@ create_static_user() {
 }
 
 drop_admin() { remove_statements | sql; }
+warn_of_definers() { :; }  # a revocation hands all objects to a lasting role
