@@ -124,6 +124,17 @@ def test_repairs_on_postgresql(shop, vault):
 
 
 @postgresql
+def test_the_summary_has_the_lifetimes_and_repeats_no_statement(shop, vault):
+    statements, summary = shop.script("setup", "--dry-run").split("With this setup:")
+    assert "public.orders" in statements
+    assert "public.orders" not in summary
+    assert re.search("default_ttl=168h.*max_ttl=720h", summary)
+    shop.script("setup")
+    vault.put(f"database/roles/{DATABASE}", default_ttl="90m", max_ttl=0)
+    assert re.search("default_ttl=1h30m.*the engine's max_ttl", shop.script("setup", "--dry-run"))
+
+
+@postgresql
 def test_a_missing_database_is_not_created(shop):
     assert "Not shown" in shop.script("setup", "--dry-run", options="--database absent")
     assert not shop.server.rows("select from pg_database where datname = 'absent'")

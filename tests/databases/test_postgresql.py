@@ -47,7 +47,7 @@ def test_the_application_works_after_every_statement(shop):
     shop.execute(_AFTER_EACH_STATEMENT)
     shop.script("setup")
     assert shop.server.rows("select last_value > 15 from probes", database=DATABASE) == [(True,)]
-    assert "becomes the owner" not in shop.script("setup", "--dry-run")
+    assert not re.search("takes over|ALTER .* OWNER TO", shop.script("setup", "--dry-run"))
 
 
 def test_the_printed_remedies_complete_the_move(shop, issue):
@@ -64,7 +64,7 @@ def test_the_printed_remedies_complete_the_move(shop, issue):
         if remedy.startswith(("ALTER", "GRANT")) and "OWNER TO" not in remedy:
             shop.execute(remedy)
     staying = re.findall(r"  (\S+),? .*\n +remedy", shop.script("setup"))
-    assert staying == ["OWNER", "pg_cancel_backend,", "public.rates,", "public.zones,"]
+    assert staying == ["GRANT", "OWNER", "pg_cancel_backend,", "public.rates,", "public.zones,"]
     with shop.connect(issue()[0]) as connection:
         connection.execute(_USES_THEM)
         connection.execute("alter extension citext update; create table public.bills ()")
@@ -157,3 +157,30 @@ def test_an_owners_habits_that_fail_are_listed_with_remedies(shop, issue):
 def test_row_security_that_spares_the_owner_is_listed(shop):
     shop.execute("alter table orders enable row level security")
     assert "public.orders FORCE ROW LEVEL SECURITY" in shop.script("setup", "--dry-run")
+
+
+def test_the_application_can_use_the_tables_of_migrations_that_follow_the_remedies(shop, issue):
+    shop.execute(
+        f'alter role "{USER}" superuser; create user migrator;'
+        "create schema other authorization migrator create table rates ();"
+        f'grant usage on schema other to "{USER}"'
+    )
+    output = shop.script("setup")
+
+    def advised(subject, pattern):
+        remedy = "".join(re.findall(rf"(?m)^  {subject}.*\n +remedy: (.*)", output))
+        return "".join(re.findall(pattern, remedy))
+
+    with shop.connect(shop.first_login) as connection:
+        switch = advised("extension citext", "SET ROLE .*?;")
+        connection.execute(f"alter extension citext update; {switch} create table a (id serial)")
+    switch = advised("the server-wide", "SET ROLE .*?;")
+    shop.execute(f"create extension file_fdw; {switch} create table b (id serial)")
+    grantees = advised("GRANT", "write TO (.*)") or f'"{USER}"'
+    shop.execute(f"set role migrator; create table other.c (); grant all on other.c to {grantees}")
+
+    with shop.connect(issue()[0]) as connection:
+        shop.request(connection)
+        for table in ("a", "b", "other.c"):
+            connection.execute(f"insert into {table} default values")
+        connection.execute("alter table a add extra int; alter table b add extra int")

@@ -32,7 +32,7 @@ def test_no_password_reaches_the_log_or_the_statistics(shop, vault, issue):
     shop.server.start()
     shop.server.execute("create extension pg_stat_statements")
     shop.script("setup", code=3, options="--ca absent")  # so the next run needs its probe
-    assert "becomes the owner of table public.orders" in shop.script("setup", "--dry-run")
+    assert "ALTER table public.orders OWNER TO" in shop.script("setup", "--dry-run")
     shop.script("setup")
     vault.put(f"database/reset/{DATABASE}")
     login, revoke = issue()

@@ -11,6 +11,7 @@
 
 tls='@tls@'
 ca='@ca@'
+default_ttl=168h max_ttl=720h  # of a new role
 
 @include setup_steps.sh@
 
@@ -160,7 +161,7 @@ connect_vault() {
 # An existing role keeps its lifetimes and added statements; the proof tests it.
 write_role() {
   if [ -z "$role_connection" ]; then
-    set -- default_ttl=168h max_ttl=720h
+    set -- "default_ttl=$default_ttl" "max_ttl=$max_ttl"
     fields='creation_statements revocation_statements'
   else
     fields=$(outdated_fields)
@@ -336,6 +337,12 @@ print_if_any() {  # print_if_any TITLE COMMAND...
   [ -z "$lines" ] || print_list "$title" printf %s "$lines"
 }
 
+describe_lifetime() {  # describe_lifetime FIELD VALUE_OF_A_NEW_ROLE
+  ttl=$2
+  [ -z "$role_connection" ] || ttl=$(vault read "$mount/roles/$name" | awk -v key="$1" '$1 == key { print $2 }')
+  if [ "$ttl" = 0s ]; then echo "the engine's $1"; else echo "$1=$ttl"; fi
+}
+
 list_changes() {
   if [ "$present_admin" = '@admin@' ]; then
     echo "Vault's account @admin@ gets a new password, which only Vault knows"
@@ -343,6 +350,8 @@ list_changes() {
     echo "Vault gets the account @admin@ in the database, and logs in with it ($mount/config/$name)"
   fi
   echo "for each credential, Vault creates a database user ($mount/roles/$name); these are \"Vault's users\" below"
+  echo "each user's lease lasts for $(describe_lifetime default_ttl "$default_ttl")," \
+    "and can be renewed up to $(describe_lifetime max_ttl "$max_ttl"); a lower limit in Vault shortens both"
   list_moves
 }
 

@@ -216,7 +216,8 @@ list_moves() {
     *) echo "Vault's users act as the group $group, with the settings of @user@; @user@ is a member too, and keeps its access" ;;
   esac
   surveyed echo ":survey SELECT 'the group gets ' || what FROM differing WHERE is_copied ORDER BY 1;
-    :survey SELECT format('@owner@ becomes the owner of %s %s', type, identity) FROM moving ORDER BY turn, 1;"
+    :survey SELECT format('@owner@ takes over objects of %s by the statements above, %s in all', :old::regrole, count(*))
+    FROM moving HAVING count(*) > 0;"
 }
 list_stays() { [ -n "$is_new" ] || { surveyed stays_statements && surveyed hba_statements; }; }
 former_login() { [ -n "$is_new" ] || surveyed former_login_statements; }

@@ -1,4 +1,9 @@
 -- Lists what Vault's users do not get, as "what => remedy".
+
+-- A table belongs to the role that creates it, so a migration that logs in as another one must switch.
+SELECT format('Before the other statements of that migration, run SET ROLE %I; or the application cannot use the tables that they create',
+  :'acts_as') AS switch_role \gset
+
 :survey SELECT what || ' => ' || remedy FROM (
   SELECT what, remedy || CASE WHEN what ~ '^the membership' THEN ' -- if the application needs it' ELSE '' END AS remedy
   FROM differing WHERE NOT is_copied
@@ -12,7 +17,8 @@
   FROM held
 
   UNION SELECT format('extension %I, of %s', extname, extowner::regrole),
-    format('run a migration that alters, drops or comments on it as %s; others get "must be owner of extension"', extowner::regrole)
+    format('run only the statement that alters, drops or comments on it as %s; others get "must be owner of extension". %s',
+      extowner::regrole, :'switch_role')
   FROM pg_extension WHERE :'way' = 'move' AND extowner <> :owner AND extname <> 'plpgsql'
     AND (tableoid, oid) NOT IN (SELECT class, id FROM moving)
 
@@ -26,8 +32,11 @@
     format('only if migrations log in as %s: give that --user a role too, with another --name', relowner::regrole)
   FROM :tables WHERE :'way' = 'move' AND relowner NOT IN (:old, :owner)
 
+  UNION SELECT 'GRANT ... TO "@user@" in a later migration of another owner', format('write TO "@user@", %I', :'group')
+  FROM :tables WHERE :'way' <> 'act' AND :present <> 0 AND relowner NOT IN (:old, :owner)
+
   UNION SELECT format('row security on %s: Vault''s users act as its owner, and see all rows', oid::regclass),
-    format('ALTER TABLE %s FORCE ROW LEVEL SECURITY; -- if policies must limit the application', oid::regclass)
+    format('ALTER TABLE %s FORCE ROW LEVEL SECURITY; -- if policies must limit the application; it then reads and writes only what a policy allows it', oid::regclass)
   FROM :tables WHERE relowner IN (:old, :owner) AND relrowsecurity AND NOT relforcerowsecurity
 
   UNION SELECT format('the setting %s of @user@, which Vault may not set for its users', key),
@@ -49,13 +58,14 @@
     AND (datdba = :present AND datname <> 'postgres' OR oid IN (SELECT dbid FROM pg_shdepend WHERE refobjid = :present))
 
   UNION SELECT 'pg_cancel_backend, pg_terminate_backend and the queries in pg_stat_activity, for the application''s own sessions',
-    'run SET ROLE NONE before, and RESET ROLE after; that reaches the sessions of the same credential. A driver''s own cancel still works'
+    'run SET ROLE NONE before, and RESET ROLE after that one query; that reaches the sessions of the same credential. A driver''s own cancel still works'
 
   UNION SELECT 'OWNER TO "@user@" and SET ROLE "@user@" in a migration',
     'write OWNER TO CURRENT_USER, leave SET ROLE out, and dump a schema with --no-owner'
   WHERE :'way' = 'move'
 
   UNION SELECT 'the server-wide rights of @user@, such as SUPERUSER, CREATEDB or BYPASSRLS',
-    format('run what needs them, such as most CREATE EXTENSION, as an administrator; or give one: ALTER ROLE %I BYPASSRLS;', :'group')
+    format('run only the statement that needs them, such as most CREATE EXTENSION, as an administrator. %sTo give one of them: ALTER ROLE %I BYPASSRLS;',
+      CASE WHEN :'way' = 'move' THEN :'switch_role' || '. ' END, :'group')
   WHERE :'server_wide'
 ) AS staying ORDER BY 1;
