@@ -29,6 +29,7 @@ PREVIOUS = "680d5e49"
 
 _SECRETS = """\
   slow_key: {kv: {mount: secret, path: slow/key, field: key}, alias: true}
+  down_key: {kv: {mount: secret, path: down/key, field: key}}
   shop_db:
     database: {mount: database, role: shop}
     format: json
@@ -54,6 +55,26 @@ vault-bridge sync
 _SLOW = f"""\
 docker service create --name slow --secret slow_key --no-resolve-image --endpoint-mode dnsrr \\
   --stop-signal KILL {IMAGE} sleep 1d
+"""
+
+_BY_HAND = f"""\
+printf first | docker secret create mail_key_v7 -
+docker service create --name mail --secret source=mail_key_v7,target=mail_key --no-resolve-image \\
+  --endpoint-mode dnsrr --stop-signal KILL {IMAGE} sleep 1d
+"""
+
+_DOWN = f"""\
+docker service create --name down --secret source=down_key_v1,target=down_key --no-resolve-image \\
+  --endpoint-mode dnsrr --stop-signal KILL --mount source=down,target=/state \\
+  {IMAGE} sh -c 'busybox mkdir /state/lock && exec sleep 1d'
+"""
+"""Only its first task runs, so after an update it fails on every version."""
+
+_METRICS = f"""\
+for id in $(docker ps -q -f label=com.docker.swarm.service.name=bridge_bridge); do
+  docker run --rm --network container:$id {IMAGE} busybox wget -qO- http://127.0.0.1:9180/metrics |
+    grep ^vault_bridge_service_ || true  # a standby may have none
+done
 """
 
 _SLOW_CHECK = """\
@@ -84,11 +105,20 @@ def _install_previous_release(site: Site) -> None:
     site.hurry()
 
     site.sh(_DATABASE)
-    site.sh("vault kv put secret/slow/key key=first")
+    site.sh("for name in slow mail down; do vault kv put secret/$name/key key=first; done")
+    site.sh("""echo 'http: {listen: "127.0.0.1:9180"}' >> /etc/vault-bridge/bridge.yaml""")
     site.manager.edit("bridge.yaml", "  db_password:\n", f"{_SECRETS}  db_password:\n")
     site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
     site.sh(f"vault-bridge policy --commands | sh\n{deploy} --force")  # the worker comes later
-    eventually(lambda: {"shop_db", "slow_key"} <= site.swarm.secret_names())
+    eventually(lambda: {"shop_db", "slow_key", "down_key_v1"} <= site.swarm.secret_names())
+
+
+def _adopt_a_secret(site: Site) -> None:
+    site.sh(_BY_HAND)
+    entry = "  mail_key: {kv: {mount: secret, path: mail/key, field: key}}\n"
+    site.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}  db_password:\n")
+    site.sh("vault-bridge policy --commands | sh; vault-bridge adopt mail_key; vault-bridge deploy")
+    eventually(lambda: "vault-bridge.adopted" in site.swarm.secret("mail_key_v7")["Spec"]["Labels"])
 
 
 def _set_a_version_aside(site: Site) -> None:
@@ -96,6 +126,19 @@ def _set_a_version_aside(site: Site) -> None:
     site.sh("vault kv put secret/shop/db password=bad; vault-bridge wait secret/shop/db", 5)
     site.sh("vault-bridge sync", 5)
     eventually(lambda: site.swarm.read("picky", "db_password") == ["first"])
+
+
+def _begin_an_outage(site: Site) -> None:
+    eventually(lambda: _is_good(site, "down_key_v1"))
+    site.sh("vault kv put secret/down/key key=second")
+    eventually(lambda: _paging(site) == {"down", "picky"})
+
+
+def _paging(site: Site) -> set[str]:
+    """Return the services with a sample that makes the alert ``VaultBridgeRollFailed`` fire."""
+    pages = r'(?m)^vault_bridge_service_(?:down_after_update|state.*"RollFailed").* 1(?:\.0)?$'
+    samples = re.findall(pages, site.sh(_METRICS))
+    return set(re.findall(r'service="(\w+)"', "".join(samples)))
 
 
 def _begin_a_bake(site: Site) -> None:
@@ -121,12 +164,22 @@ def _task_of(site: Site, service: str) -> str:
     return task["ID"]
 
 
+def _untouched(site: Site) -> list[object]:
+    """Return the tasks of two healthy servers, and the specs of the services whose tasks end."""
+    tasks = [_task_of(site, name) for name in ("slow", "mail")]
+    ending = ("shop_migrate", "shop_worker", "shop_queue")
+    return [*tasks, *(site.swarm.service(name)["Spec"]["TaskTemplate"] for name in ending)]
+
+
 def _users(site: Site) -> set[tuple[str]]:
     return set(site.postgres.rows("select rolname from pg_roles where rolname ~ '^v-'"))
 
 
 class Shop:
-    """A stack that names the alias, with a migration, a worker, and two tasks that log in."""
+    """A stack that names the alias, with a migration, two workers, and two tasks that log in.
+
+    The configuration declares ``worker``, and says nothing of ``queue``.
+    """
 
     def __init__(self, site: Site, load: LoginLoad) -> None:
         self.site = site
@@ -149,7 +202,11 @@ class Shop:
             "deploy": {"replicas": 2, "endpoint_mode": "dnsrr", "update_config": update},
         }
         services = {"api": api}
-        for name, command, restart in (("migrate", "true", "none"), ("worker", "sleep 10", "any")):
+        for name, command, restart in (
+            ("migrate", "true", "none"),
+            ("worker", "sleep 10", "any"),
+            ("queue", "sleep 10", "any"),
+        ):
             services[name] = {
                 "image": IMAGE,
                 "command": command,
@@ -170,6 +227,9 @@ class Shop:
 
     def rotate(self) -> None:
         (former,) = _users(self.site)
+        # Only its exits show that an undeclared service is a worker.
+        states = "docker service ps --format '{{.CurrentState}}' shop_queue"
+        eventually(lambda: self.site.sh(states).count("Complete") >= 2)
         self.site.sh("vault-bridge rotate shop_db --wait=ended")
         eventually(lambda: former not in _users(self.site))
         self.deploy()
@@ -195,14 +255,17 @@ def _running_images(site: Site) -> set[str]:
 def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, clean):
     _, newest, *_ = sections("CHANGELOG.md").values()
     (steps,) = blocks(newest)
+    upgrade = re.sub(r"make image.*\n", "", steps)
+    assert upgrade.strip() == f"vault-bridge deploy --image {_image_in(steps)}"
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
         _install_previous_release(site)
-        site.sh(_SLOW)
+        site.sh(_SLOW + _DOWN)
         load = LoginLoad(lab, clean, SimpleNamespace(name="shop"), "shop", secret="", create=False)
         shop = Shop(site, load)
         shop.deploy()
+        _adopt_a_secret(site)
         shop.rotate()
         _set_a_version_aside(site)
         picky = _task_of(site, "picky")
@@ -212,18 +275,25 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         import_bridge(site.swarm, _image_in(steps))  # in place of `make image`
         new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", _image_in(steps))
         assert new.strip() not in _running_images(site)
+        _begin_an_outage(site)
         _begin_a_bake(site)
-        slow = _task_of(site, "slow")
-        site.sh(re.sub(r"make image.*\n", "", steps))
+        untouched = _untouched(site)
+        site.sh(upgrade)
         eventually(lambda: _running_images(site) == {new.strip()})
         assert not _is_good(site, "slow_key_v2")  # the new release has to finish this bake
+        eventually(lambda: _paging(site) == {"down", "picky"})
 
         # A further try would be due once the task has stayed up, and no event says that none comes.
         time.sleep(RECOVERED)
         assert "v1 may be revoked" in site.sh("vault-bridge wait secret/slow/key --until unused")
         site.sh("vault-bridge sync", 5)
         assert _reason(site, "db_password") == "RollFailed"
-        assert (_task_of(site, "picky"), _task_of(site, "slow")) == (picky, slow)
+        assert (_task_of(site, "picky"), _untouched(site)) == (picky, untouched)
+        eventually(lambda: _paging(site) == {"down", "picky"})
+
+        site.sh("docker service rm down; vault kv put secret/down/key key=third")
+        site.sh("vault kv put secret/mail/key key=second; vault-bridge wait secret/mail/key")
+        assert site.swarm.read("mail", "mail_key") == ["second"]
         site.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
 
         # The new release takes the credential over as it is.
