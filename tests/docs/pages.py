@@ -28,7 +28,6 @@ _FOR_A_TEST = {
     "{replicas": "{endpoint_mode: dnsrr, replicas",
     "{order: start-first": "{parallelism: 2, monitor: 1s, order: start-first",
     "delay: 10s": "delay: 0s",
-    "    secrets: [db_password]\n": "    secrets:\n      - db_password\n",
     "grace: 30s": "grace: 1s",
     "--user app --address db.example.net:5432": (
         '--user "${APP_USER:-postgres}" --address "$PGHOST:$PGPORT" --tls disable'

@@ -12,7 +12,7 @@ from bridge.config import load
 from bridge.setup.first_config import Answers, FirstSecret, config_text
 from bridge.setup.stack import stack
 from tests.docs.diffs import file_of, patched
-from tests.docs.pages import bash, blocks, for_a_test, script_of
+from tests.docs.pages import bash, blocks, script_of
 from tests.support.lab import ROOT
 
 CONFIG = "/etc/vault-bridge/bridge.yaml"
@@ -30,7 +30,7 @@ def diffs_of(page):
 def files():
     secret = FirstSecret.read("db_password=shop/db:password")
     answers = Answers(address="https://vault", ca="ca.pem", secrets=(secret,))
-    readme = for_a_test((ROOT / "README.md").read_text())
+    readme = (ROOT / "README.md").read_text()
     return {
         CONFIG: config_text(answers),
         UNIT: (ROOT / "config/vault-bridge.service").read_text(),
