@@ -21,8 +21,8 @@ from bridge.decide.rollout.binding.bindings import (
 from bridge.decide.rollout.binding.vault_service import held_after_seals, note_seals
 from bridge.decide.rollout.reporting.conditions import (
     report_crash_loop,
+    report_down,
     report_given_up,
-    report_still_down,
 )
 from bridge.decide.rollout.reporting.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.reporting.unrepaired import (
@@ -31,6 +31,7 @@ from bridge.decide.rollout.reporting.unrepaired import (
 )
 from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.availability import follow_gap
 from bridge.decide.rollout.situations.own_outage import follow_outage
 from bridge.decide.rollout.situations.restarts import restart_marks, uptime_marks
 from bridge.decide.versions.aliases import Aliases, aliases_of
@@ -90,16 +91,20 @@ def move_services(
         report_held_failure(rollout)
     aliases = _gather_for_aliases(targets, users, context)
     updates = Decision(chains=schedule(rollouts, context))
+    gap_marks = []
     for rollout in rollouts:
         report_crash_loop(rollout)
         report_given_up(rollout)
-        report_still_down(rollout)
-        follow_outage(rollout)
+        down_since, marks = follow_gap(rollout)
+        gap_marks += marks
+        if down_since is not None:
+            report_down(rollout)
+        follow_outage(rollout, down_since)
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
         fields, users, context.swarm
     )
     notes = (*note_seals(bound, context), *restart_marks(rollouts), *uptime_marks(rollouts))
-    general += Decision(chains=one_by_one(*notes))
+    general += Decision(chains=one_by_one(*notes, *gap_marks))
     return Services(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
         decision=total((general, *(rollout.decision for rollout in rollouts), updates)),

@@ -20,6 +20,7 @@ from bridge.model.versions.labels import (
     BLOCKED,
     COPY,
     DEPLOY,
+    NO_TASK,
     OTHERS,
     PREFIX,
     RESTARTS,
@@ -158,7 +159,8 @@ def kept_labels(labels: Mapping[str, str]) -> dict[str, str]:
 def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
     # The records of rollouts change often. A spec protects them, unless it names only a part.
     keeps_records = version.parts and not version.good
-    skipped = KEPT if keeps_records else (*KEPT, ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP)
+    records = (ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP, NO_TASK)
+    skipped = KEPT if keeps_records else (*KEPT, *records)
     return {
         label: text
         for label, text in labels.items()

@@ -87,7 +87,7 @@ class Rank(IntEnum):
         "It says more than that a change is due.",
     )
     STILL_DOWN = (
-        "the service failed before its update, and has no task yet",
+        "the service has no task, after a failure or for longer than a start takes",
         "The update may repair it, so this only keeps the exit code from being 0.",
     )
     CHANGE_DUE = ("the spec lacks the version that it should have", "The service is not synced.")

@@ -62,6 +62,7 @@ DEPLOY = f"{PREFIX}deploy."
 RESTARTS = f"{PREFIX}restarts."
 CHOSEN = f"{PREFIX}chosen."
 WAS_UP = f"{PREFIX}was_up."
+NO_TASK = f"{PREFIX}no_task."
 UPTIME = f"{PREFIX}uptime."
 REFUSED = f"{PREFIX}refused."
 TROUBLE = f"{PREFIX}trouble."
@@ -193,4 +194,15 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return by_service
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN, WAS_UP, RESTARTS, UPTIME)
+_BY_SERVICE = (
+    f"{ASIDE}.",
+    ROLL,
+    BLOCKED,
+    SEALED,
+    DEPLOY,
+    CHOSEN,
+    WAS_UP,
+    NO_TASK,
+    RESTARTS,
+    UPTIME,
+)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding
@@ -12,7 +11,6 @@ from bridge.decide.rollout.judging.records import REASONS, changed_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.jobs import either_kind, left_at_zero, steps_to_run
 from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
-from bridge.decide.rollout.situations.own_outage import times_the_start, was_up_at
 from bridge.decide.rollout.situations.restarts import hidden_loop_expiry
 from bridge.decide.rollout.situations.together import steps_for_several
 from bridge.decide.services.progress import VANISHING
@@ -26,15 +24,14 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import RETRY, USUAL_STEPS
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
-from bridge.model.cycle.rollout import ROLLED_BACK, Phase
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By, Quarantine
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, MOVING, Service, UpdateState
-from bridge.model.swarm.task_history import CRASHES, RECOVERED, TaskOutcome
+from bridge.model.swarm.service import MOVING, Service, UpdateState
+from bridge.model.swarm.task_history import RECOVERED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
-from bridge.model.text.times import moment
 
 TIME_FOR_VERDICT = 20.0
 """Seconds from the start of an update in which its crashes are left to Swarm and the verdict."""
@@ -151,114 +148,12 @@ def report_given_up(rollout: ServiceRollout) -> None:
         _report_unhealthy(rollout, progress.story)
 
 
-def report_still_down(rollout: ServiceRollout) -> None:
-    """Report a service that failed before its update, until one of its tasks is up.
-
-    An ordinary ``stop-first`` update of one replica has no task for a moment too, which is fine.
-    """
-    status = rollout.status
-    if not status.lacks_tasks or rollout.observed.progress.good:
-        return
-    if rollout.history.is_down() or _has_not_been_up(rollout):
-        for name in _possible_causes(rollout):
-            if rollout.failure_on(name) is None:
-                reason, message = Reason.SERVICE_UNHEALTHY, "its tasks have failed, and none is up"
-                rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
-        return
-    has_old_task = any(task.running for task in rollout.observed.tasks)
-    for change in status.changes:
-        if outlook_of(rollout, change.secret) != Outlook.ADVANCING:
-            continue
-        # The update may have begun between two crashes, when all tasks were up.
-        crashes = rollout.history.ended(CRASHES, after=moment(change.record.at) - RECOVERED)
-        old_crashes = sum(change.version.id not in task.secret_ids for task in crashes)
-        has_recovered = has_old_task and old_crashes == 1
-        if change.record.unhealthy or (old_crashes and not has_recovered):
-            reason, message = (
-                Reason.SERVICE_UNHEALTHY,
-                "it failed before this update, and is not up yet",
-            )
-            rollout.report(change.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
-    _report_wait_without_tasks(rollout)
-
-
-def _report_wait_without_tasks(rollout: ServiceRollout) -> None:
-    """Report a service that has no task while a candidate is on its way, though none has failed.
-
-    Its new tasks may be starting in vain, on a value that is wrong or revoked.
-    """
-    if any(task.running and not task.lost for task in rollout.observed.tasks):
-        return
-    for version in _awaited_candidates(rollout):
-        due_at = max(version.created, _last_up_at(rollout, version)) + RECOVERED
-        rollout.wake.append(due_at)
-        if due_at <= rollout.context.now and outlook_of(rollout, version.secret) != Outlook.STUCK:
+def report_down(rollout: ServiceRollout) -> None:
+    """Report a service that is down, on each secret that may be the cause."""
+    for name in _possible_causes(rollout):
+        if rollout.failure_on(name) is None:
             reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
-            rollout.report(version.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
-
-
-def _last_up_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when an update stopped the last task that had probably come up; 0 without one."""
-    if not rollout.service.stops_first:
-        return 0.0  # such an update stops no task before its successor is up
-    ends = [0.0]
-    up_at = was_up_at(version, rollout.service.id)
-    for task in rollout.history.ended([TaskOutcome.REPLACED]):
-        shortest_life = LATELY
-        if up_at and version.id in task.secret_ids:
-            # ``paging`` reports the first task of the bridge's own update if it has not come up.
-            is_first = task.created < moment(up_at) + RECOVERED
-            shortest_life = 0.0 if is_first else RECOVERED
-        if task.seen - task.created >= shortest_life:
-            ends.append(task.seen)
-    return max(ends)
-
-
-def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the candidates that wait for a place or for deploys, or are being rolled out."""
-    service, changes = rollout.service, rollout.status.changes
-    versions = []
-    for hold in rollout.holds:
-        wanted = rollout.bindings[hold.secret].wanted
-        is_waiting = rollout.queued is not None or hold.reason == Reason.SERVICE_BUSY
-        if wanted and (is_waiting or wanted.starts_in_vain_on(service.id)):
-            versions.append(wanted)
-    if not any(times_the_start(change.version, service) for change in changes):
-        versions += [change.version for change in changes if not change.was_deferred]
-    return [version for version in versions if not version.good]
-
-
-def _has_not_been_up(rollout: ServiceRollout) -> bool:
-    """Return whether tasks have failed, and none ran at the latest update, or runs now."""
-    changes, service_id = rollout.status.changes, rollout.service.id
-    if any(was_up_at(change.version, service_id) for change in changes):
-        return False
-    if any(task.running for task in rollout.observed.tasks):
-        return False
-    now = rollout.context.now
-    if any(at > now - LATELY for at in _labelled_unhealthy_at(rollout)):
-        return True
-    if not changes and rollout.service.update not in ROLLED_BACK:
-        # Somebody else's update may have stopped a healthy task, or one that was starting in vain.
-        service, history = rollout.service, rollout.history
-        longest_start = service.start_period + history.steady_after
-        has_failed = any(slot.has_failed_last(longest_start) for slot in history.slots)
-        return has_failed and not service.exits
-    return any(rollout.history.recent_failures(now))
-
-
-def _labelled_unhealthy_at(rollout: ServiceRollout) -> Iterator[float]:
-    """Yield when a service was unhealthy; further updates push that out of the task history."""
-    if rollout.service.exits:
-        return  # a job needs no running task
-    service_id = rollout.service.id
-    for binding in rollout.bindings.values():
-        for version in binding.target.own:
-            record, mark = version.open_record(service_id), version.aside_for(service_id)
-            if record and record.unhealthy:
-                yield moment(record.at)
-            if mark and mark.by in FAILURES:
-                yield moment(mark.at)
+            rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
 
 
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:

@@ -1,0 +1,53 @@
+"""The labels that say since when a service has no task, and whether it was up before an update."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bridge.model.text.times import known_moment, moment, timestamp
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """A time without a task, in which the service is starting or else down."""
+
+    since: float
+    is_down: bool
+
+    def write(self) -> str:
+        """Return the value of the label ``no_task``."""
+        return f"{timestamp(self.since)} {'down' if self.is_down else 'starting'}"
+
+    @classmethod
+    def read(cls, text: str) -> Gap | None:
+        """Parse the output of ``write``; return None if its time is damaged."""
+        time, _, state = text.partition(" ")
+        since = known_moment(time)
+        return None if since is None else cls(since, is_down=state != "starting")
+
+
+@dataclass(frozen=True, slots=True)
+class WasUp:
+    """The bridge's update of a service that had all its tasks.
+
+    Attributes:
+        start: The seconds that the slowest of those tasks had needed to start.
+        due: Release 0.7.0 stores this instead, until a new task runs: when that task is late.
+    """
+
+    at: float
+    start: float | None = None
+    due: float | None = None
+
+    def write(self) -> str:
+        """Return the value of the label ``was_up``."""
+        at = timestamp(self.at)
+        return at if self.start is None else f"{at} {self.start:.0f}"
+
+    @classmethod
+    def read(cls, text: str) -> WasUp:
+        """Parse the label. With a damaged time, the update precedes every outage."""
+        at, _, second = text.partition(" ")
+        if second.isdecimal():
+            return cls(moment(at), start=float(second))
+        return cls(moment(at), due=known_moment(second))
