@@ -21,7 +21,7 @@ from bridge.model.configuration.desired import (
 from bridge.model.configuration.desired import (
     Mapping as ServiceMapping,
 )
-from bridge.model.cycle.actions import MintGeneration, TendGeneration
+from bridge.model.cycle.actions import Annotate, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
@@ -33,7 +33,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Life, RoleDocument, Unreadable
-from bridge.model.versions.labels import GOOD, labels_of
+from bridge.model.versions.labels import GOOD, NO_TASK, labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity, Source
 from bridge.report.status.messages import words_of
 from bridge.sources.database.source import DatabaseRole
@@ -296,6 +296,15 @@ def shown(plan: Plan) -> str:
 def actions_of(plan: Plan, kind: type[_A]) -> list[_A]:
     """Return a plan's actions of one kind."""
     return [action for chain in plan.chains for action in chain if isinstance(action, kind)]
+
+
+def without_gap_marks(plan: Plan) -> Plan:
+    """Return a plan without the writes that only note that a service has no task."""
+
+    def is_gap_mark(action: object) -> bool:
+        return isinstance(action, Annotate) and set(action.put) == {NO_TASK + action.service_id}
+
+    return replace(plan, chains=tuple(c for c in plan.chains if not all(map(is_gap_mark, c))))
 
 
 def tended(plan: Plan) -> dict[str, list[str]]:

@@ -34,6 +34,7 @@ from tests.support.builders import (
     service_of,
     task_of,
     wanted,
+    without_gap_marks,
     world_of,
 )
 from tests.unit.decide.credentials.pipeline_scenes import HELD
@@ -230,7 +231,7 @@ def test_exit_code_0_finishes_no_rollout(completed, unhealthy, phase):
     labels = GOOD | opened("db_v1", unhealthy=unhealthy)
     plan = plan_of(DESIRED, world_with(GOOD, labels, on="db_v2", tasks=[task], completed=completed))
     assert plan.rollouts["api"].phase == phase
-    assert not any(note.put for note in actions_of(plan, Annotate))
+    assert not any(note.put for note in actions_of(without_gap_marks(plan), Annotate))
 
 
 @pytest.mark.parametrize("scaled_up", [False, True])

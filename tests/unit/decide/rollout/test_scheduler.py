@@ -27,6 +27,7 @@ from tests.support.builders import (
     service_of,
     task_of,
     wanted,
+    without_gap_marks,
     world_of,
 )
 
@@ -68,7 +69,7 @@ def rolls(plan: Plan) -> list[str]:
 
 
 def test_no_other_rollout_begins_between_a_failure_and_its_rollback() -> None:
-    plan = two_secrets({})
+    plan = without_gap_marks(two_secrets({}))
     assert [note.reason for note in actions_of(plan, Annotate)] == [Reason.ROLL_FAILED]
     assert rolls(plan) == []
     assert rolls(two_secrets(FAILED)) == ["api"]
@@ -131,4 +132,4 @@ def test_failed_service_that_waits_for_the_next_version_is_not_in_flight() -> No
     world = world_of(document(3), secrets, [first, api], [died, task_of(first, "db_v1")])
     plan = plan_of(desired_of("first", "api", rollout=rollout), world)
     assert rolls(plan) == ["first"]
-    assert [note.docker_name for note in actions_of(plan, Annotate)] == ["db_v3"]
+    assert [note.docker_name for note in actions_of(without_gap_marks(plan), Annotate)] == ["db_v3"]

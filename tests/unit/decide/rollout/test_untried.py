@@ -34,6 +34,7 @@ from tests.support.builders import (
     task_of,
     tended,
     wanted,
+    without_gap_marks,
     world_of,
 )
 from tests.unit.decide.rollout.untried_scenes import PROVED, record
@@ -130,8 +131,8 @@ def _crashing(labels: dict[str, str], *seconds: float) -> Plan:
 def test_service_is_rolled_back_if_its_first_tasks_keep_crashing() -> None:
     """The rollback is not immediate, because their dependencies may be starting too."""
     labels = record(frame="f", untried=True)
-    assert not actions_of(_crashing(labels, 0, 1), Annotate)
-    (mark,) = actions_of(_crashing(labels, 0, 3, 6), Annotate)
+    assert not actions_of(without_gap_marks(_crashing(labels, 0, 1)), Annotate)
+    (mark,) = actions_of(without_gap_marks(_crashing(labels, 0, 3, 6)), Annotate)
     assert mark.reason == Reason.ROLL_FAILED
     failed = {**labels, **mark.put}
     (roll,) = actions_of(plan_of(desired_of("api"), _scaled_up(labels=failed)), RollService)

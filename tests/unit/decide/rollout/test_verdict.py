@@ -46,6 +46,7 @@ from tests.support.builders import (
     shown,
     task_of,
     wanted,
+    without_gap_marks,
     world_of,
 )
 from tests.unit.decide.rollout.verdict_scenes import rolled
@@ -474,7 +475,7 @@ def test_recovering_service_is_waited_for(
     plan = plan_of(BOTH, world, memory)
     assert not rolls(plan)
     assert {hold.waits for hold in plan.holds} == {waits}
-    assert plan.finished != waits
+    assert without_gap_marks(plan).finished != waits
     if coming["state"] == "pending":
         assert {hold.reason for hold in plan.holds} == {Reason.CANNOT_BE_SCHEDULED}
         return

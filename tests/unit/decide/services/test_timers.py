@@ -15,7 +15,15 @@ from bridge.model.cycle.memory import Memory, Trial
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.ended_tasks import with_ends_dated
 from bridge.model.swarm.service import UpdateState
-from tests.support.builders import NOW, actions_of, after, plan_of, reference, task_of
+from tests.support.builders import (
+    NOW,
+    actions_of,
+    after,
+    plan_of,
+    reference,
+    task_of,
+    without_gap_marks,
+)
 from tests.unit.decide.services.worker_scenes import (
     API,
     BAKED,
@@ -243,7 +251,9 @@ def test_swarms_rollback_blames_a_version_only_for_a_failed_task(state, is_blame
         update_message="update rolled back due to failure or early termination of task t1",
     )
     task = replace(ran_once(1)[0], id="t1", state=state)
-    notes = actions_of(plan_of(DESIRED, rolling([task], 45.0, rolled_back)), Annotate)
+    notes = actions_of(
+        without_gap_marks(plan_of(DESIRED, rolling([task], 45.0, rolled_back))), Annotate
+    )
     reasons = {note.reason for note in notes}
     assert reasons == {Reason.ROLL_FAILED if is_blamed else Reason.CANNOT_START}
 
