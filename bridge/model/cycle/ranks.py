@@ -95,6 +95,10 @@ class Rank(IntEnum):
         "Swarm has rolled a stale deploy back",
         "The service runs, but without its release.",
     )
+    KIND_UNKNOWN = (
+        "tasks exit with 0, and the service has no `kind`",
+        "The service has its version, and only the confirmation is missing.",
+    )
     FAILS_ON_OTHER_SECRET = (
         "the service fails, and another of its secrets changed last",
         "That secret reports the failure, so this is only the most serious warning.",
@@ -161,6 +165,10 @@ class Rank(IntEnum):
     SERVICE_LOST_RELEASE = (
         "a service has lost a release to a stale deploy",
         "Deploying it again helps only once the alias is current.",
+    )
+    SERVICE_OF_UNKNOWN_KIND = (
+        "a service without a `kind` withholds the confirmation",
+        "It holds up no update, so every other hold says more.",
     )
     STALE_DEPLOY = (
         "a deploy named a retired version, or none",

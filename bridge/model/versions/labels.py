@@ -26,6 +26,7 @@ bridge can safely ignore need no new number. A Docker secret without the label h
 """
 
 GOOD = f"{PREFIX}good"
+UNCONFIRMED = f"{PREFIX}unconfirmed"
 SHAPE = f"{PREFIX}shape"
 REMADE = f"{PREFIX}remade"
 ADOPTED = f"{PREFIX}adopted"
