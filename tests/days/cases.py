@@ -81,6 +81,7 @@ CASES = {
         "after-100s,redeploys"
     ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
+    "the pull of an image makes no start late": "check-10-5-3,slow-pull,during",
 }
 
 WITH_EXCEPTIONS = {
@@ -151,6 +152,12 @@ WITH_EXCEPTIONS = {
     ),
     "two suspects on which a service recovers are kept": (
         "start-first,check-30-30-3,no-alias,revoked,second-key-revoked,away-9m,after-100s,redeploys"
+    ),
+    "`--force` after an exit with 0 hides no outage": (
+        "global,monitor-180s,slow-start,exits-0,role,revoked,shared,new-leader,during,forces"
+    ),
+    "the alert lasts while updates replace tasks that are starting": (
+        "start-first,3-attempts,slow-start,exits-0,wrong,second-key-revoked,deploys,after-10s"
     ),
 }
 """Rows that may pay a price of ``accepted``, and fare far worse without their rule."""

@@ -19,25 +19,7 @@ class Fault(NamedTuple):
     rows: tuple[str, ...]
 
 
-FAULTS = (
-    Fault(
-        "The critical alert takes the pull of an image for a start that is late.",
-        {"quiet"},
-        ("check-10-5-3,slow-pull,during",),
-    ),
-    Fault(
-        "Services wait for their turn on a revoked credential, after their tasks have exited with"
-        " 0. Once `--force` restarts them, `status` exits with 0 although they still have no task.",
-        {"an alarm"},
-        ("global,monitor-180s,slow-start,exits-0,role,revoked,shared,new-leader,during,forces",),
-    ),
-    Fault(
-        "The critical alert ends before a task is up, when a deploy and the bridge's next update"
-        " have replaced the tasks that were starting.",
-        {"an alarm"},
-        ("start-first,3-attempts,slow-start,exits-0,wrong,second-key-revoked,deploys,after-10s",),
-    ),
-)
+FAULTS: tuple[Fault, ...] = ()
 
 FAULT_OF = {Row.named(name): fault for fault in FAULTS for name in fault.rows}
 
