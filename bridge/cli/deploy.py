@@ -142,6 +142,7 @@ def _stop(options: Options, code: Exit, message: str) -> NoReturn:
 def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iterator[str]:
     from bridge.runtime.text_files import decode
     from bridge.sidecar.deployment import GENERATED
+    from bridge.sidecar.diffs import configuration_diff, text_diff
 
     guard = {"proxy": images["bridge"]} if deployment.stack.guarded else {}
     for key, image in {**images, **guard}.items():
@@ -151,18 +152,11 @@ def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iter
         yield f"Note: {images['bridge']} is from no registry, so each manager needs its own copy."
     if deployment.deployed_content:
         texts = decode(deployment.deployed_content), decode(deployment.content)
-        yield from _unified_diff("configuration", *texts)
+        yield from configuration_diff(*texts)
     for file, present, text in deployment.rules.values():
         if present and present != text:
-            yield from _unified_diff(file.name, present, text)
+            yield from text_diff(file.name, present, text)
             yield f'To keep your own {file}, delete its line with "{GENERATED}".'
-
-
-def _unified_diff(name: str, old: str, new: str) -> Iterator[str]:
-    from difflib import unified_diff
-
-    names = f"{name} before", f"{name} after"
-    return unified_diff(old.splitlines(), new.splitlines(), *names, n=1, lineterm="")
 
 
 def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
@@ -218,4 +212,4 @@ def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) 
     if options.as_json:
         print_json({"deployed": True, "leader": leader_json(leader)})
     else:
-        say(f"Deployed. The bridge on {leader.host} leads; `vault-bridge status` shows its work.")
+        say(f"Deployed. The bridge on {leader.host} leads. Next: `vault-bridge status`")

@@ -33,7 +33,11 @@ def undeployed_edit(engine: Engine, launcher: Launcher, config: Path) -> str | N
     edited = Origin("other than the deployed files", launcher.place)
     if deployed and edited.would_undo(deployed, launcher.read_record()):
         return stale_copy_warning(deployed)
-    return f"{difference}; `vault-bridge deploy` applies it"
+    # A deploy before `adopt` would restart the services of those secrets.
+    return (
+        f"{difference}. `vault-bridge deploy` applies it. If a new entry takes over hand-made"
+        " secrets, run `vault-bridge adopt` first"
+    )
 
 
 def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:

@@ -43,7 +43,7 @@ def test_an_edit_of_any_file_is_noted(launcher, tmp_path, file, text, named):
     engine = deployed(launcher)
     assert undeployed_edit(engine, launcher, launcher.config) is None
     (tmp_path / file).write_text(text)
-    assert f"{named}; `vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
+    assert f"{named}. `vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
 
 
 def test_a_stale_copy_is_not_advised_to_deploy(launcher):
