@@ -18,6 +18,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import Answer, Known
 from bridge.report.page import page_of, read_query
+from bridge.report.page.states import needs_lookup, plain_reason, plain_state
 from bridge.report.page.times import ago, exact, short, span, until
 from bridge.report.page.view import PageView, service_look
 from bridge.report.status.table import cause_of_step, other_limits
@@ -96,8 +97,11 @@ def _template() -> Template:
         "data_url": _for_data_url,
         "exact": exact,
         "iso": timestamp,
+        "needs_lookup": needs_lookup,
         "other_limits": other_limits,
         "plain": in_plain_words,
+        "plain_reason": plain_reason,
+        "plain_state": plain_state,
         "service_look": service_look,
         "short": short,
         "short_name": short_name,

@@ -1,0 +1,50 @@
+"""Names a service's state, reason and rollout phase in one plain phrase."""
+
+from __future__ import annotations
+
+from bridge.model.cycle.conditions import ServiceCondition
+from bridge.model.cycle.rollout import Phase
+from bridge.model.reasons import Reason, State
+
+_PROGRESS: dict[str, str] = {
+    Reason.UP_TO_DATE: "Up to date",
+    Reason.NEW_VERSION: "About to update",
+    Reason.ROLLING: "Updating",
+    Reason.BAKING: "Watching new tasks",
+    Reason.VERIFYING: "Verifying",
+    Reason.WAITING_FOR_TURN: "Waiting for its turn",
+    Reason.LOOKING_AGAIN: "Checking again",
+    Reason.ALIAS_SWITCHING: "Updating the alias",
+    Reason.GOING_BACK: "Rolling back",
+}
+"""The reasons of an ordinary rotation. Any other keeps the name that the reference lists."""
+
+_STATES: dict[str, str] = {
+    State.SYNCED: "Up to date",
+    State.ROLLING: "In progress",
+    State.HELD: "On hold",
+    State.DEGRADED: "Needs attention",
+}
+
+
+def plain_reason(reason: str) -> str:
+    """Return the words for a reason."""
+    return _PROGRESS.get(reason, reason)
+
+
+def needs_lookup(reason: str) -> bool:
+    """Return whether a reason says more than ``plain_state``."""
+    return reason not in _PROGRESS
+
+
+def plain_state(service: ServiceCondition) -> str:
+    """Return what is happening to a service."""
+    if (service.state, service.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
+        return "Unhealthy"
+    text = _STATES.get(service.state, service.state)
+    if service.phase == Phase.ROLLING_BACK and service.state != State.SYNCED:
+        text = "Rolling back"
+    elif service.state == State.ROLLING:
+        text = _PROGRESS.get(service.reason, text)
+    # A program may pass a released class, which has no failure.
+    return f"{text}, failing" if getattr(service, "hidden_failure", None) else text
