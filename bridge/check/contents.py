@@ -115,8 +115,8 @@ def check_names(vault: Vault, view: VaultView, desired: Desired, now: float) -> 
         shown, more = lacking[:MOST_LINES], len(lacking) - MOST_LINES
         others = f", and {more} more of this kind" if more > 0 else ""
         message = (
-            "the contents are unverified: the bridge's token may not see the names of fields, which"
-            f" `check --values` does without, by reading each value{others}"
+            "the values were not checked, since the bridge's token may not see the names of fields."
+            f" `check --values` reads each value instead{others}"
         )
         yield Finding(Level.NOTE, "vault", message + to_grant(*shown))
 

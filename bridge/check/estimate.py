@@ -37,11 +37,13 @@ def parts_at_rest(pace: Pace, settings: Settings) -> list[Part]:
 
 
 def describe_load(parts: Sequence[Part]) -> str:
-    """Return the requests of a day, with the parts that add up to them."""
+    """Return a sentence on the requests of a day, with the parts that add up to them."""
     total = sum(map(_daily, parts))
     low, high = (decimal(total * size) for size in AUDIT_BYTES)
-    terms = " + ".join(map(_describe_part, parts))
-    return f"at rest {total:,} requests and about {low} to {high} of audit log a day: {terms}"
+    text = f"That makes {total:,} requests and about {low} to {high} of audit log a day"
+    if len(parts) > 1:
+        text += f" ({', '.join(f'{_daily(part):,} for {part.subject}' for part in parts)})"
+    return text
 
 
 def describe_saving(load: Load, settings: Settings) -> str | None:
@@ -69,8 +71,3 @@ def _rate(load: Load, settings: Settings) -> float:
 
 def _daily(part: Part) -> int:
     return round(part.requests * _DAY / part.period)
-
-
-def _describe_part(part: Part) -> str:
-    every = duration_text(round(part.period, 1))
-    return f"{_daily(part):,} for {part.subject} ({part.requests:,} every {every})"

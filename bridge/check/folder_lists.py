@@ -73,7 +73,7 @@ def check_polling(
     certificates = sum(s.leased and s.source.ending == Ending.EXPIRY for s in desired.secrets)
     load = replace(load, units=load.units + in_trees, certificates=certificates)
     for finding in check_period(len(sources), load.units, settings, load):
-        bound = "; less if paths of trees are unused, or read by folder" if in_trees else ""
+        bound = ". It is less if paths of trees are unused, or read by folder" if in_trees else ""
         yield replace(finding, message=finding.message + bound)
     if settings.vault.trigger:
         yield _check_trigger(vault, settings.vault.trigger)
@@ -111,12 +111,12 @@ def check_period(
     message = _describe_period(paths, load, pace.longest)
     if interval is None or pace.period <= interval:
         if saving := describe_saving(load, settings):
-            daily += f"; {saving}"
-        yield Finding(Level.OK, POLLING, f"{message}; {daily}")
+            daily += f". Setting {saving}"
+        yield Finding(Level.OK, POLLING, f"{message}. {daily}")
         return
     allowed = f"`vault.max_rps: {max_rps:g}` allows no more"
-    message += f", and not every {duration_text(interval)}: {allowed}; raise it, or the interval"
-    yield Finding(Level.WARNING, POLLING, f"{message}; {daily}")
+    message += f", and not every {duration_text(interval)}: {allowed}. Raise it, or the interval"
+    yield Finding(Level.WARNING, POLLING, f"{message}. {daily}")
 
 
 def _describe_period(paths: int, load: Load, period: float) -> str:

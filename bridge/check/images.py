@@ -20,8 +20,8 @@ def check_digests(images: Mapping[str, str]) -> Iterator[Finding]:
     names = sorted(name for name, image in images.items() if image and not _PINNED.fullmatch(image))
     if names:
         message = (
-            f"no digest pins the image of {', '.join(names)}: if its tag moves to another build,"
-            " the next rotation starts that build, and a rollback does not undo it; deploy from a"
+            f"no digest pins the image of {', '.join(names)}. If its tag moves to another build,"
+            " the next rotation starts that build, and a rollback does not undo it. Deploy from a"
             " registry with `--with-registry-auth --resolve-image always`, or never reuse a tag"
         )
         yield Finding(Level.WARNING, "images", message)

@@ -293,25 +293,27 @@ def _print_comparisons(adoptable: Mapping[str, tuple[Compared, ...]]) -> None:
 def _describe(name: str, compared: Compared) -> str:
     """Describe the effect of adopting a Docker secret, and name the services that use it."""
     if compared.only_alias:
-        return "becomes the alias: its value is lost once services run on a version of the bridge"
+        return "becomes the alias. Its value is lost once services run on a version from Vault."
     if compared.equal:
-        description = f"version {compared.equal.version} in Vault" + (
+        description = f"matches version {compared.equal.version} in Vault" + (
             ", the current one" if compared.current else ""
         )
     elif compared.same:
         description = f"the same as {compared.same.name}"
     elif compared.near:
-        description = f"version {compared.near.version} in Vault but for a trailing newline"
+        description = f"matches version {compared.near.version} in Vault but for a trailing newline"
     else:
-        description = "not in Vault"
+        description = "its value is not in Vault"
+    sentences = [description]
+    if compared.services:
+        note = "" if compared.current else " until the next version is written"
+        sentences.append(f"It is used by {', '.join(compared.services)}{note}")
     if compared.is_alias:
-        description += "; becomes the alias, and is replaced once a newer version is good"
+        sentences.append("The first rotation replaces it with a new Docker secret of that name")
     elif not compared.equal:
-        description += f", kept: `vault-bridge rollback {name} --to {compared.docker.name}`"
-    if not compared.services:
-        return description
-    note = "" if compared.current else ", which stays there until the next version"
-    return f"{description}; used by {', '.join(compared.services)}{note}"
+        rollback = f"vault-bridge rollback {name} --to {compared.docker.name}"
+        sentences.append(f"It is kept, so that `{rollback}` can return to it")
+    return ". ".join(sentences) + "."
 
 
 def _comparison_json(compared: Compared) -> dict[str, Any]:

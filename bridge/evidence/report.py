@@ -499,7 +499,7 @@ def _result(rotation: Rotation) -> str:
         return "revocation failed" if has_failed else "revocation not confirmed"
     if rotation.failed:
         return "failed"
-    return "not good on every service" if rotation.rolled else "not rolled out"
+    return "rollout not finished" if rotation.rolled else "not rolled out"
 
 
 def _by_operator(rotation: Rotation) -> str:

@@ -194,7 +194,10 @@ class Operator:
         }
         put = {f"{WISH}{name}": request.write() for name, request in requests.items()}
         warnings = self._store(self._read_swarm(), put)
-        message = f"Hand-made secrets of {', '.join(found)} will be adopted. No service is rolled."
+        message = (
+            f"The hand-made secrets of {', '.join(found)} will be adopted once a bridge runs with"
+            " this configuration. No service is restarted, so keep their values valid."
+        )
         return self._reply(message, *warnings)
 
     def rollback(self, name: str, to: int | str | None, why: str) -> str:

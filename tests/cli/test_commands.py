@@ -64,12 +64,12 @@ def test_plan_shows_the_changes_and_writes_nothing(lab: Lab) -> None:
     create, roll, held, to_do, blank, count, estimate, unverified = lines
     assert to_do.strip().startswith("To do: deploy the service")
     assert estimate.startswith("That takes about ")
-    expected = f"+ {db}_v1 version 1 of {lab.mount}/db, content unverified"
+    expected = f"+ {db}_v1 version 1 of {lab.mount}/db, value not checked"
     assert create.split() == expected.split()
     assert roll.split() == ["~", api, "add", f"{db}_v1"]
     assert held.split()[:4] == ["!", worker, f"{db}:", "ServiceMissing:"]
     assert (blank, count) == ("", "Plan: 1 to create, 1 to roll, 1 held.")
-    assert unverified.startswith("1 content is unverified: a plan reads no value.")
+    assert unverified.startswith("One value was not checked, since a plan reads no values.")
     more = lab.cli("-v", "plan", code=3)
     assert f"NewVersion: version 1 of {lab.mount}/db is new" in more
     assert "note in the state config" in more

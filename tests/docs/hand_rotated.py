@@ -93,7 +93,7 @@ class HandRotated:
         assert "not copied" not in output
         eventually(self.is_adopted)
         status = site.sh("vault-bridge sync || true")
-        assert "keeps the hand-made db_password_v1" in status
+        assert "still uses the hand-made db_password_v1" in status
         assert "vault-bridge resume db_password" in status
         assert self.state() == before
 

@@ -56,7 +56,7 @@ def _before_init(scene: Scene) -> None:
 def test_the_tutorial(quick: Scene) -> None:
     output = run(quick, "docs/tutorial/first-rotation.md", quick.folder)
     for expected in (
-        "+ db_password_v1  version 1 of secret/shop/db, content unverified",
+        "+ db_password_v1  version 1 of secret/shop/db, value not checked",
         "~ shop_worker     add db_password_v1",
         "Plan: 1 to create, 2 to roll.",
         "correct-horse\n1000:1000 400",

@@ -52,8 +52,8 @@ def test_hand_rotated_services_are_adopted_without_a_rollout(lab: Lab) -> None:
     assert not any(lab.swarm.secret(lab.name(f"{n}_v3"))["Spec"].get("Labels") for n in SERVICES)
 
     output = lab.cli("adopt", "--reason", "no more by hand")
-    assert "No service is rolled" in output
-    assert f"used by {lab.name('s9')}, which stays there until the next version" in output
+    assert "No service is restarted" in output
+    assert f"used by {lab.name('s9')} until the next version" in output
     lab.cli("sync", code=3)  # the one that stays behind is held
     assert _service_indexes(lab) == before
     status = lab.status(code=3)

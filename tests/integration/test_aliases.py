@@ -30,7 +30,7 @@ def test_a_hand_made_secret_is_replaced_only_after_adopt(lab):
     assert _read_by_new_service(lab, "early", "db") == [by_hand]
 
     output = " ".join(lab.cli("adopt").split())
-    assert "is replaced" in output
+    assert "The first rotation replaces it" in output
     assert "kept" not in output
     lab.sync()
     value = lab.rotate("db")

@@ -75,7 +75,7 @@ def test_missing_capabilities_come_with_their_policy_line(lab: Lab) -> None:
     findings = _findings(lab, code=3)
     (version_note, db), (key,) = findings["secrets.db"], findings["secrets.key"]
     (names,) = [line for line in findings["vault"] if "subkeys" in line]
-    assert names.startswith("note: the contents are unverified")
+    assert names.startswith("note: the values were not checked")
     assert "at version 1" in version_note
     assert f'path "{lab.mount}/data/db" {{ capabilities = ["read"] }}' in db
     assert f'path "{lab.mount}/metadata/key" {{ capabilities = ["read"] }}' in key

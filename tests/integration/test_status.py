@@ -81,7 +81,7 @@ def test_status_uses_the_leaders_view_without_a_vault_request(lab: Lab) -> None:
     assert secrets["gone"]["reason"] == "PathMissing"
     assert status["vault_asked"] is False
     assert vault.exchanges == []
-    assert "`status --vault` asks Vault itself" in lab.cli("status", code=3)
+    assert "use `status --vault`" in lab.cli("status", code=3)
     lab.cli("status", "--vault", code=4)
     assert vault.exchanges
     lab.rotate("gone")
@@ -143,7 +143,7 @@ def test_slow_vault_read_happens_only_on_request(lab: Lab) -> None:
     states = [(secret["state"], secret["vault_version"]) for secret in status["secrets"]]
     assert states == [("Synced", 1), ("Synced", 1)]
     assert status["vault_asked"] is False
-    assert "This is what the swarm shows; `status --vault` asks Vault" in lab.cli("status")
+    assert "Vault was not read. To read it, use `status --vault`" in lab.cli("status")
     assert vault.exchanges == []
     assert lab.json("status", "--vault")["vault_asked"] is True
     assert vault.exchanges

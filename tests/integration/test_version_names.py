@@ -34,7 +34,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     retired, forgotten, current = (lab.name(f"key_v{number}") for number in (1, 2, 3))
     adopted = f"{current} (version 1 in Vault)"
 
-    page = scrapes.wait_for("/", 200, f"keeps the hand-made {forgotten}")
+    page = scrapes.wait_for("/", 200, f"still uses the hand-made {forgotten}")
     rows = re.findall(r'title="rotation [^>]*>\s*(.*?)\s*</th>', page, re.DOTALL)
     assert rows == [current, forgotten, retired]
     table = lab.cli("status", "--wide", code=3)
@@ -55,7 +55,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     assert result["may_revoke"] == ["v1"]
     freed = [(value["docker_secret"], value["version"]) for value in result["freed"]]
     assert freed == [(current, 1), (forgotten, None)]
-    assert f"No task uses {retired}, {forgotten}, {adopted}." in lab.cli("status")
+    assert f"Unused: {retired}, {forgotten}, {adopted}." in lab.cli("status")
     assert lab.status()["key"]["unused"] == [0, 1]
 
     report = lab.cli("evidence", "--report")

@@ -112,7 +112,7 @@ def wait(
         where = " and ".join(reader.prefixes)
         if warning := old_write_warning(goal):
             say(warning, err=True)
-        say(f"Waiting for {goal.subject}, by the status at {where}", err=True)
+        say(f"Waiting for {goal.subject}. The bridge reports at {where}.", err=True)
         verdicts = follow(
             lambda: reader.poll(goal),
             timeout,

@@ -134,8 +134,8 @@ def conclusion(goal: Goal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[
 def _general_step(unfinished: Verdicts) -> str:
     """Return the advice for verdicts that have none; only what is under way is worth a wait."""
     if all(verdict.result in _UNDER_WAY for verdict in unfinished.values()):
-        return "wait again; if nothing changes, tell the swarm's operators"
-    return "tell the swarm's operators; `vault-bridge status` shows them the next steps"
+        return "wait again. If nothing changes, tell the swarm's operators"
+    return "tell the swarm's operators, who find the next steps in `vault-bridge status`"
 
 
 def _step_lines(verdicts: Verdicts) -> Iterator[str]:
@@ -148,7 +148,11 @@ def _step_lines(verdicts: Verdicts) -> Iterator[str]:
 def _success_line(subject: str, goal: Goal, verdicts: Verdicts, waited: float) -> str:
     if goal.current and not goal.is_request:
         subject += f", written {_when_written(goal, waited)},"
-    note = f" {_revocation_note(goal, verdicts)}" if goal.until_unused else ""
+    note = ""
+    if goal.until_unused:
+        note = f" {_revocation_note(goal, verdicts)}"
+    elif goal.current and not goal.is_request:
+        note = " Before you revoke a former value, wait with `--until unused`."
     if docker_names := sorted({v.docker_name for v in verdicts.values() if v.docker_name}):
         note = f" They have it as {_listed(docker_names)}.{note}"
     return f"{subject} has reached all tasks.{note}"

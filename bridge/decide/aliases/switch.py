@@ -128,7 +128,7 @@ def _awaits_proof(
     if untried := untried_by(newest, target.secret, context.swarm):
         message += f": no task of {', '.join(untried)} has tried it"
         return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message)
-    message += ": that follows once services have stayed up on it"
+    message += ", and gets it once all services have stayed up"
     return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)
 
 

@@ -51,6 +51,7 @@ from bridge.model.stored.requests import Do, Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, PAUSED
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import moment, timestamp
 
 MOST_TRIES = 3
@@ -410,19 +411,19 @@ def _after_failure(
     if until <= now:
         return Reason.NEW_GENERATION, f"{version.docker_name} failed, and this is try {tries + 1}"
 
-    name, why = version.secret, marks[0].why
+    name, why = version.secret, cause_of_failure(marks[0].why)
     if spent >= MOST_TRIES and has_fallback and not _is_locked_out(in_use):
         # The budget is spent and services have a credential, so an operator has time to act.
         problem = f"{tries} new credentials failed one after the other"
         if did_not_help:
             problem = f"tasks keep crashing, and {version.docker_name} did not help"
-        message = f"{problem} ({why})"
+        message = f"{problem}: {why}"
         if did_not_help:
-            message += f"; the bridge tries again at {timestamp(until)}"
+            message += f". The bridge tries again at {timestamp(until)}"
         wake = until if until < inf else None
         return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message, until=wake)
     message = (
-        f"{version.docker_name} failed ({why}); the next credential is issued at {timestamp(until)}"
+        f"{version.docker_name} failed: {why}. The next credential is issued at {timestamp(until)}"
     )
     return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
 

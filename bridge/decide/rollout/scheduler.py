@@ -176,7 +176,7 @@ def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> s
     """Return why ``max_in_flight`` makes a service wait; empty if it does not."""
     if rollout.frees_alias:
         return ""  # all services leave the alias in one cycle
-    message = f"waits for other services to finish: max_in_flight is {limit}"
+    message = f"waiting for other services to finish, since max_in_flight is {limit}"
     if rollout.history.is_down():
         return ""
     if rollout.rolls_back and rollout.status.lacks_tasks:

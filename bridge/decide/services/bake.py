@@ -58,7 +58,7 @@ def proof_of(
     if settings.awaits_check(service.unhealthy_after):
         # No task of a worker may get that old, so its regular runs count as one life.
         began = min(up_since, watch.since) if runs.regular else up_since
-        cause = f"its health check may need {service.unhealthy_after:g} s to stop a task"
+        cause = f"its health check may need {service.unhealthy_after:g} s to find a fault"
         proofs.append(_stay_up(began + service.unhealthy_after, cause))
 
     shortest = shortest_regular_run(runs.usual)
@@ -77,4 +77,4 @@ def proof_of(
 
 
 def _stay_up(until: float, cause: str) -> Proof:
-    return Proof(until, f"a task must stay up until {timestamp(until)}, since {cause}")
+    return Proof(until, f"the bridge watches the service until {timestamp(until)}, since {cause}")

@@ -127,7 +127,7 @@ class Progress:
         old = "1 old task has" if self.others == 1 else f"{self.others} old tasks have"
         if self.others > max(self.desired, 1):
             old = "the old tasks have"  # a replica has two while one replaces the other
-        return f"{len(self.good)} of {self.desired} {new} up; {old} yet to stop"
+        return f"{len(self.good)} of {self.desired} {new} up, and {old} yet to stop"
 
     @property
     def words(self) -> str:

@@ -66,12 +66,12 @@ def never_adopted(secret: DesiredSecret) -> str:
     """Return why a secret cannot adopt hand-made versions; empty if it can."""
     if secret.leased or secret.content.lease:
         return (
-            f"{secret.name} is a leased credential, and no lease is known of what was made by hand:"
-            " the first version that the bridge makes replaces it"
+            f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease."
+            " The first version that the bridge makes replaces it"
         )
     if secret.content.files:
         return (
-            f"{secret.name} has several files, which nothing made by hand ties together: the first"
+            f"{secret.name} has several files, and such a secret cannot be adopted. The first"
             " version that the bridge makes replaces them in the listed services"
         )
     return ""
@@ -249,7 +249,7 @@ def _quarantine_marks(
         for service in swarm.services_by_secret.get(adopted.secret_id, ()):
             kept = swarm.secret_by_id[adopted.secret_id].name
             for secret_id in newer_ids:
-                why = f"adoption restarts no task, so {service.name} keeps the hand-made {kept}"
+                why = f"{service.name} still uses the hand-made {kept}"
                 if secret_id == adopted.alike:
                     why += ", which differs only in a trailing newline"
                 mark = Quarantine(By.OPERATOR, request.at, why).write()
@@ -264,11 +264,11 @@ def steps_after_adoption(target: Target, mark: Quarantine) -> Steps:
         return ()
     return (
         Step(
-            f"restart it with {newest.docker_name}",
+            f"restart the service with {newest.docker_name}",
             Command("resume"),
-            when="Vault has the right value for it",
+            when="that value is right for it",
         ),
-        Step("write a new value for all services", Write()),
+        Step("write a new value", Write()),
     )
 
 

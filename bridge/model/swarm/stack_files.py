@@ -44,4 +44,4 @@ def adoption_steps(docker_secret: DockerSecret) -> Steps:
     if not stack:
         return (adopt,)
     when = "it still has one: each deploy would undo the adoption"
-    return Step(f"in the stack {stack}, {external_edit(docker_secret.name)}", when=when), adopt
+    return Step(f"edit the stack {stack}: {external_edit(docker_secret.name)}", when=when), adopt

@@ -3,6 +3,8 @@
 Marks, the log of actions and the evidence keep the engine's text. It is translated when a message
 is shown, so the marks of every release read alike. An unknown error stays: it is the only cause
 that the reader has.
+
+A mark also collects findings, joined by semicolons. They are shown as sentences, with advice last.
 """
 
 from __future__ import annotations
@@ -28,16 +30,59 @@ _TRANSLATIONS = tuple(
         (rf"{_REPORTED}{_UNHEALTHY}", "its health check failed"),
         (rf"{_REPORTED}{_EXIT}", r"a task exited with code \1"),
         (rf"{_REPORTED}no error, but it exited", "a task exited"),
+        (r"adoption restarts no task, so (\S+) keeps", r"\1 still uses"),  # a mark of 0.7.0
     )
 )
 
-_SWARM_REACTED = re.compile(
-    r"^Swarm (?:rolled the service back|stopped the update); (?=a task|its)"
+_TASK_ERROR = r"(?:a task exited with code \d+|its health check failed(?: \(exit \d+\))?)"
+
+_SENTENCES = tuple(
+    (re.compile(pattern), replacement)
+    for pattern, replacement in (
+        (rf"({_TASK_ERROR})(; the service fails on [^;]+ too); \1(?![\d ])", r"\1\2"),
+        (r"; the service was unhealthy before", ". The service was already unhealthy"),
+        (r"; the (service fails on [^;:]+ too)", r". The \1"),
+        (rf"a task did not stay up on it; (?={_TASK_ERROR})", ""),
+        (rf"; (?={_TASK_ERROR})", ", and "),
+    )
 )
+
+_LEADING_REACTION = re.compile(
+    r"^(?:Swarm (?:rolled the service back|stopped the update)|a task did not stay up on it); "
+    r"(?=a task|its)"
+)
+
+_STORED_ADVICE = (
+    "; read its log first: a service that exits by design needs `kind: worker` or `kind: job`, and"
+    " any other `kind: server`"
+)
+_ASIDES = {
+    ", as a task does when its health check fails": (
+        ". A task may also exit with 0 when its health check fails"
+    ),
+    _STORED_ADVICE: (
+        ". If the log shows that the service exits by design, give it `kind: worker` or `kind: job`"
+        " in `rollout.services`, and otherwise `kind: server`"
+    ),
+}
+"""Remarks in the middle of a mark, and the sentences that end a message in their place."""
 
 
 def in_plain_words(text: str) -> str:
-    """Return a message with the engine's known phrases translated."""
+    """Return a message with known phrases translated. Parts of it may be translated already."""
+    text = _translated(text)
+    ending = ""
+    for aside, sentence in _ASIDES.items():
+        if aside in text or sentence in text:
+            text = text.replace(aside, "").replace(sentence, "")
+            ending += sentence
+    if "; " in text:
+        for pattern, replacement in _SENTENCES:
+            text = pattern.sub(replacement, text)
+    return text.removesuffix(".") + ending if ending else text
+
+
+def _translated(text: str) -> str:
     for pattern, replacement in _TRANSLATIONS:
         text = pattern.sub(replacement, text)
     return text
@@ -45,4 +90,4 @@ def in_plain_words(text: str) -> str:
 
 def cause_of_failure(why: str) -> str:
     """Return the cause that a mark records, without Swarm's reaction if a task's error follows."""
-    return _SWARM_REACTED.sub("", in_plain_words(why))
+    return in_plain_words(_LEADING_REACTION.sub("", _translated(why)))

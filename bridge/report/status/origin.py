@@ -49,7 +49,7 @@ def print_leader(
             " start `vault-bridge run`."
         )
     if not asked and not (holder and holder.leads(now)):
-        suffix += " This is what the swarm shows; `status --vault` asks Vault itself."
+        suffix += " Vault was not read. To read it, use `status --vault`."
     if holder is None:
         console.print(Text(f"\nNo bridge is running.{suffix}", style="bold"))
         return
@@ -63,7 +63,7 @@ def print_leader(
     else:
         every = duration_text(round(holder.watch_period, 1)) if holder.watch_period else ""
         watches = f", and looks at each path in Vault every {every}" if every else ""
-        text = "" if asked else " This is what it knows; `status --vault` asks Vault itself."
+        text = "" if asked else " For a fresh read of Vault, use `status --vault`."
         console.print(Text(f"\nThe bridge on {holder.host} leads ({heartbeat}){watches}.{text}"))
 
 

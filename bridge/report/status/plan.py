@@ -70,10 +70,10 @@ def unverified(forecast: Forecast) -> str:
     count = forecast.counts["unverified"]
     if not count:
         return ""
-    subject = "1 content is" if count == 1 else f"{count} contents are"
+    subject = "One value was" if count == 1 else f"{count} values were"
     return (
-        f"{subject} unverified: a plan reads no value. `vault-bridge check --values` reads each"
-        " once and reports whether its fields and its format are right."
+        f"{subject} not checked, since a plan reads no values. To check fields and formats, run"
+        " `vault-bridge check --values`."
     )
 
 
@@ -183,7 +183,7 @@ def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Row]:
             continue
         text = change.summary
         if change.kind == ChangeKind.CREATE and not change.verified:
-            text += ", content unverified"
+            text += ", value not checked"
         if change.wave:
             text += f", wave {change.wave}"
         text += _requester_suffix(change.moves, verbose=verbose)

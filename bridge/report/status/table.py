@@ -153,6 +153,7 @@ def print_status(
         if condition.state != State.ROLLING:  # a rotation has its one line already
             lines += lease_words(condition, now)
     lines += unchecked_lines(conditions)
+    lines += still_needed_lines(conditions)
     lines += _overdue_and_unused_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
         print_words(line, console)
@@ -175,16 +176,34 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     unused = [_unused_text(c) for c in conditions if c.unused or c.unused_names]
     if unused:
         names = few(unused, rest=" (`status --json` lists all as `unused`)")
-        yield f"No task uses {names}. You can revoke the values that the newest version replaced."
+        yield f"Unused: {names}. You can revoke these values, except fields that did not change."
+
+
+def still_needed_lines(conditions: Iterable[Condition]) -> Iterator[str]:
+    """Yield a warning against revoking the former values of rotations that are not finished."""
+    names = []
+    for condition in conditions:
+        if condition.state == State.SYNCED or condition.running_version is None:
+            continue
+        if condition.leases or condition.lost:
+            continue  # the bridge revokes these itself
+        newest = condition.vault_version or max(condition.versions, default=None)
+        kept = condition.version_names or map(VersionName, condition.versions)
+        former = (name for name in kept if name.number not in (newest, *condition.unused))
+        names += [_full_name(condition, name) for name in former]
+    if names:
+        pronoun = "them" if names[1:] else "it"
+        yield f"Do not revoke {few(names)} yet. Services may still need {pronoun}."
 
 
 def _unused_text(condition: Condition) -> str:
-    """Return a secret's unused versions, as in ``db_v8 (version 1 in Vault), db v2 v3``."""
+    """Return a secret's unused versions, as in ``db_v8 (version 1 in Vault), db_v2``."""
     names = condition.unused_names or tuple(map(VersionName, condition.unused))
-    parts = [str(name) for name in names if name.docker_name]
-    if numbers := [name.short for name in names if not name.docker_name]:
-        parts.append(" ".join((condition.name, *numbers)))
-    return ", ".join(parts)
+    return ", ".join(_full_name(condition, name) for name in names)
+
+
+def _full_name(condition: Condition, name: VersionName) -> str:
+    return str(name) if name.docker_name else f"{condition.name}_{name.short}"
 
 
 def _is_up_to_date(condition: Condition) -> bool:
@@ -300,13 +319,13 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
         parts = _credential_names(lease)
         if lease.expires is not None and lease.expires > now:
             parts.append(_EXPIRY_PHRASES[lease.ending].format(largest_unit(lease.expires - now)))
-        step = f"next: {lease.next}"
+        step = f"{', '.join(parts)}. Next, {lease.next}" if parts else lease.next
         if lease.next_at is not None and lease.next_at != lease.expires:
             step += f" in {largest_unit(lease.next_at - now)}"
         if cause := cause_of_step(lease):
             step += f" ({cause})"
         name = condition.name_of(lease.version)
-        lines.append(f"{condition.name} {name.short}: {'; '.join([*parts, step])}")
+        lines.append(f"{condition.name} {name.short}: {step}")
         if limits:
             lines += [f"  {text} in {largest_unit(at - now)}" for text, at in other_limits(lease)]
     return lines

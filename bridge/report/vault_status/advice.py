@@ -26,12 +26,12 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Family, Owner, Reason, State
 from bridge.model.versions.source import Source
 from bridge.report.next_step import only_affected, with_deadline
-from bridge.report.vault_status.explanation import OPERATORS
+from bridge.report.vault_status.explanation import ASK
 from bridge.sources.pki.source import PkiRole
 
 _PIPELINE = "run the pipeline again"
 _OTHERS = {
-    Owner.VAULT: "Vault's administrators, with the swarm's operators",
+    Owner.VAULT: "Vault's administrators and the swarm's operators",
     Owner.SERVICE: "the swarm's operators",
     Owner.BRIDGE: "the swarm's operators",
 }
@@ -133,7 +133,7 @@ class VaultReader:
             nonlocal addressed
             before, addressed = addressed, self._others_for(step)
             text = self._own_sentence(step) or for_operators(step, condition.name, service)
-            return f"for {addressed}: {text}" if addressed not in ("", before) else text
+            return f"ask {addressed} to {text}" if addressed not in ("", before) else text
 
         *lines, last = linked(steps, sentence_of)
         lines.append(with_deadline(last, condition))
@@ -233,7 +233,7 @@ def _endangers_former_value(cause: Reason, condition: Condition) -> bool:
 
 def _replace_issuer(step: Step, role: PkiRole) -> str:
     if role.issuer_ref:
-        return f"create a valid issuer in {role.mount}/. Then, {OPERATORS}: name it in `issuer_ref`"
+        return f"create a valid issuer in {role.mount}/. Then {ASK} name it in `issuer_ref`"
     # `vault write` would reset the role's other settings.
     path = f"{role.mount}/roles/{role.role}"
     patch = encode.shell("vault", "patch", *_namespace_flag(role), path, "issuer_ref=ISSUER")

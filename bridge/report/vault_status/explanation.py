@@ -10,10 +10,12 @@ import re
 from bridge.model.reasons import State
 from bridge.model.text.engine_phrases import in_plain_words
 
+ASK = "ask the swarm's operators to"
 OPERATORS = "for the swarm's operators"
 
 _OLDER_FAILURE = re.compile(
-    r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. It is back on \S+\.", re.DOTALL
+    r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. (?:It|The service) is back on \S+\.",
+    re.DOTALL,
 )
 
 
@@ -22,7 +24,12 @@ def explained(summary: str, message: str, state: str) -> str:
     if not message:
         return summary
     message = in_plain_words(message)  # an older bridge may have written it
-    return f"{summary} ({message})" if state == State.ROLLING else f"{summary}. Cause: {message}"
+    if state == State.ROLLING:
+        return f"{summary} ({message})"
+    outcome, _, cause = message.partition(": ")
+    if cause and summary.startswith((f"{outcome};", f"{outcome} and ")):
+        message = cause  # the summary has said which version failed where
+    return f"{summary}. Cause: {message}"
 
 
 def with_cause(summary: str, message: str, state: str) -> str:

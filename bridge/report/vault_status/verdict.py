@@ -27,7 +27,7 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     Version,
 )
-from bridge.report.vault_status.explanation import OPERATORS, explained, with_cause
+from bridge.report.vault_status.explanation import ASK, explained, with_cause
 from bridge.sources.kv.source import KvPrefix
 
 LEEWAY = 15.0
@@ -176,7 +176,7 @@ def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
         **_judge_secrets(goal, instance, heartbeat),
     }
     if not instance.answered and (verdicts or any(_covering_trees(goal.path, index))):
-        to_do = f"{OPERATORS}: see whether it runs, and logs `trigger_unreadable`"
+        to_do = f"{ASK} see whether it runs, and logs `trigger_unreadable`"
         message = "the bridge has not answered yet"
         return {"": Verdict(Result.UNCONFIRMED, message, to_do, is_imminent=True)}
     return verdicts
@@ -281,7 +281,7 @@ def _judge_unfollowed(goal: Goal, status: SecretStatus) -> Verdict | None:
         return Verdict(Result.HELD, status.summary, status.to_do)
     if moved or status.reason in NOT_CONFIGURED:
         message = "tasks use this path's value, but the bridge no longer follows it"
-        return Verdict(Result.HELD, message, f"{OPERATORS}: configure the path again")
+        return Verdict(Result.HELD, message, f"{ASK} configure the path again")
     return None
 
 

@@ -90,8 +90,7 @@ def test_the_estimate_is_the_sum_of_its_named_parts():
     settings = polling_settings(at_rest=30)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
     (finding,) = check_period(11, 11, settings, Load(11, urgent=1))
-    assert "each of 10 KV paths in Vault is polled every 30s; at rest 118,080" in finding.message
+    assert "each of 10 KV paths in Vault is polled every 30s. That makes 118,080" in finding.message
     assert (
-        "28,800 for KV paths (10 every 30s) + 86,400 for single static roles (1 every 1s)"
-        " + 2,880 for `vault.status` (2 every 1m)"
+        "28,800 for KV paths, 86,400 for single static roles, 2,880 for `vault.status`"
     ) in finding.message

@@ -38,6 +38,16 @@ def lines(
     return [line.rstrip() for line in out.getvalue().splitlines()]
 
 
+@pytest.mark.parametrize("scene", [scenes.fine, scenes.rolling, scenes.failed])
+def test_an_unfinished_rotation_warns_against_revoking_the_value_in_use(scene) -> None:
+    warning = "".join(line for line in lines(scene(), 0) if line.startswith("Do not revoke"))
+    assert bool(warning) == (scene is not scenes.fine)
+    for secret in scene().known().report.plan.conditions:
+        assert f"{secret.name}_v{secret.vault_version}" not in warning
+        if 0 < (secret.running_version or 0) < (secret.vault_version or 0) and not secret.leases:
+            assert f"{secret.name}_v{secret.running_version}" in warning
+
+
 def test_a_narrow_terminal_loses_columns_and_no_part_of_a_name() -> None:
     narrow, wide = lines(scenes.failed(), 80), lines(scenes.failed(), 120)
     assert max(map(len, narrow)) <= 80
@@ -137,10 +147,9 @@ def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
     for name in "abcdefg":
         scene.kv(name, "api", current=4)
     assert lines(scene, 0)[-1] == (
-        "No task uses a v2 v3,"
-        " b v2 v3, c v2 v3,"
-        " d v2 v3, e v2 v3 and 2 more (`status --json` lists all as `unused`)."
-        " You can revoke the values that the newest version replaced."
+        "Unused: a_v2, a_v3, b_v2, b_v3, c_v2, c_v3, d_v2, d_v3, e_v2, e_v3"
+        " and 2 more (`status --json` lists all as `unused`)."
+        " You can revoke these values, except fields that did not change."
     )
 
 

@@ -32,6 +32,7 @@ from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, UpdateState
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import moment, timestamp
 
 # All in seconds; pairs are the first and the longest delay of a backoff.
@@ -133,11 +134,11 @@ def _busy(case: Case, binding: Binding) -> Hold | None:
         rollout.add_forced_notice(binding, "somebody else's update of it has not finished")
         return None
 
-    activity = "being updated by somebody else"
+    activity = "somebody else's update"
     if by_swarm:
-        activity = "being rolled back by Swarm"
+        activity = "Swarm's rollback"
     message = (
-        f"waits while {service.name} is {activity} ({service.update}: {service.update_message})"
+        f"waiting for {activity} of {service.name} ({service.update}: {service.update_message})"
     )
     if overdue:
         return binding.held(Reason.SERVICE_BUSY, message)  # an operator has to act
@@ -167,7 +168,8 @@ def _failed_elsewhere(case: Case, binding: Binding) -> Hold | None:
         failure = case.failing.get(version.id)  # found in this cycle, and not yet written
     if failure is None:
         return None
-    return binding.held(Reason.FAILED_ELSEWHERE, f"{version.docker_name} failed for {failure}")
+    message = f"{version.docker_name} is held back, since it failed on {failure}"
+    return binding.held(Reason.FAILED_ELSEWHERE, message)
 
 
 def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> str | None:
@@ -181,7 +183,7 @@ def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> 
             name = "a service that was removed"
         else:
             name = "another service"
-        return f"{name} ({why})" if why else name
+        return f"{name}: {cause_of_failure(why)}" if why else name
     return None
 
 

@@ -113,7 +113,7 @@ def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
         return  # a newer version replaces the candidate
 
     candidates = _docker_names(rollout, open_secrets)
-    message = f"{candidates} has yet to show that {rollout.service.name} works on it"
+    message = f"the rollout of {candidates} to {rollout.service.name} is not finished"
     interrupting = [binding for binding in rollout.ready if passes(Gate.BAKE, binding)]
     if interrupting:
         for binding in interrupting:

@@ -108,7 +108,7 @@ def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
 def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
     """Hold a service whose read was inconsistent, and conclude nothing from its tasks."""
     now = rollout.context.now
-    message = f"{rollout.service.name} has just changed; the bridge checks it again in a moment"
+    message = "the service has just changed, so the bridge checks it again in a moment"
     for binding in rollout.bindings.values():
         rollout.hold(binding.held(Reason.LOOKING_AGAIN, message, waits=True, until=now))
         if not binding.swap:

@@ -300,7 +300,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     is_undecided = recovery.awaits_recovery(binding) and not newest.failed_services
     steps = steps_for_several(rollout, binding.name)
     if is_undecided:
-        message = f"{recovery.outlook(rollout, binding)}. {message}"
+        message = f"{message.removesuffix('.')}. {recovery.outlook(rollout, binding)}."
         steps = recovery.steps_without_verdict(rollout, newest)
     elif mark.by == By.SERVICE:
         steps = (
@@ -372,12 +372,12 @@ def _failure_message(
     if current.identity.version >= failed.identity.version:
         former = current.docker_name  # the path has counted from 1 again
     if _has_task_on(rollout, failed):
-        return f"{text} It is not yet back on {former}."
+        return f"{text} The service is not yet back on {former}."
     if not place:
         return f"{text} The service is on {former}."
     if rollout.status.lacks_tasks:
-        return f"{text} It is back on {former}, but lacks tasks."
-    return f"{text} It is back on {former}."
+        return f"{text} The service is back on {former}, but not all its tasks are up."
+    return f"{text} The service is back on {former}."
 
 
 def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:

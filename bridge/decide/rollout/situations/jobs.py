@@ -91,7 +91,7 @@ def _why_held(service: Service) -> tuple[str, Steps]:
         options = "--detach", "--force", "--replicas", str(service.count)
         start = Shell(("docker", "service", "update", *options, name))
     steps = (
-        Step(f"from now on, start {name} with its count", start),
+        Step(f"start {name} with its count from now on", start),
         replace(scale_to_zero, then=True),
     )
     return f"{cause}, so it might never run at a count of 0", steps

@@ -57,7 +57,7 @@ def test_another_secret_waits_until_a_version_has_proved_itself(back: bool) -> N
     assert sent(plan) == []
     (hold,) = plan.holds
     assert (hold.secret, hold.reason, hold.waits) == ("key", Reason.WAITING_FOR_TURN, True)
-    assert "db_v2 has yet to show that api works on it" in hold.message
+    assert "the rollout of db_v2 to api is not finished" in hold.message
     assert sent(plan_for(db, key, "db_v2", "key_v1", at=1)) == []  # it bakes
     assert sent(plan_for(db, key, "db_v2", "key_v1", at=3)) == [["key_v2"]]
 

@@ -411,7 +411,9 @@ def test_version_that_failed_on_one_service_is_not_rolled_to_another() -> None:
     plan = plan_of(desired_of("a", "b"), world)
     assert not rolls(plan)
     assert plan.conditions[0].services[1].reason == Reason.FAILED_ELSEWHERE
-    assert plan.conditions[0].services[1].message == "db_v2 failed for a (died)"
+    assert (
+        plan.conditions[0].services[1].message == "db_v2 is held back, since it failed on a: died"
+    )
 
 
 def test_a_failure_holds_the_others_in_the_very_cycle_that_notices_it() -> None:
@@ -425,7 +427,7 @@ def test_a_failure_holds_the_others_in_the_very_cycle_that_notices_it() -> None:
     plan = plan_of(desired_of("a", "b"), world)
     assert not rolls(plan)
     assert plan.conditions[0].services[1].reason == Reason.FAILED_ELSEWHERE
-    assert plan.conditions[0].services[1].message == "db_v2 failed for a"
+    assert plan.conditions[0].services[1].message == "db_v2 is held back, since it failed on a"
 
 
 def test_inconsistent_read_does_not_restart_the_bake() -> None:
@@ -496,8 +498,8 @@ def test_jobs_busy_services_and_inconsistent_reads_are_held(
 @pytest.mark.parametrize(
     ("previous", "words"),
     [
-        (None, "is being rolled back by Swarm"),
-        (frozenset({"id-db_v2"}), "updated by somebody else"),
+        (None, "for Swarm's rollback"),
+        (frozenset({"id-db_v2"}), "for somebody else's update"),
     ],
 )
 def test_swarms_own_rollback_is_not_called_somebody_elses(

@@ -51,7 +51,7 @@ def test_piped_plan_has_one_line_for_each_change() -> None:
     output = _text(_planned("api", "worker", "missing-" + "x" * 60))
     lines = output.splitlines()
     assert lines[:3] == [
-        "  + db_v2   version 2 of secret/apps/db, content unverified",
+        "  + db_v2   version 2 of secret/apps/db, value not checked",
         "  ~ api     db_v1 -> db_v2",
         "  ~ worker  db_v1 -> db_v2",
     ]

@@ -43,7 +43,7 @@ def after_failure(tasks=None, marked="id-web"):
 
 def test_a_failure_reads_as_outcome_cause_and_next_step():
     condition, _ = after_failure()
-    sentence = "v2 failed on web: its health check failed (exit 137). It is back on v1."
+    sentence = "v2 failed on web: its health check failed (exit 137). The service is back on v1."
     assert condition.message == sentence
     line, to_do = words_of(condition)
     assert line == f"db: {sentence} (RollFailed)"
@@ -53,8 +53,8 @@ def test_a_failure_reads_as_outcome_cause_and_next_step():
 @pytest.mark.parametrize(
     ("scene", "ending"),
     [
-        ({"tasks": [task_of(WEB, "db_v2")]}, "It is not yet back on v1."),
-        ({"tasks": []}, "It is back on v1, but lacks tasks."),
+        ({"tasks": [task_of(WEB, "db_v2")]}, "The service is not yet back on v1."),
+        ({"tasks": []}, "The service is back on v1, but not all its tasks are up."),
         ({"marked": ""}, "v2 failed: its health check failed (exit 137). The service is on v1."),
     ],
 )
