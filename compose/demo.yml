@@ -17,7 +17,10 @@ x-deploy: &deploy
 services:
   api:
     <<: *service
-    deploy: {<<: *deploy, replicas: 2}
+    deploy:
+      <<: *deploy
+      replicas: 2   # surviving a wrong value takes two replicas and a delay between their updates
+      update_config: {order: start-first, delay: 10s, failure_action: rollback, monitor: 1s}
   worker:
     <<: *service
     deploy: {<<: *deploy, replicas: 1}

@@ -22,6 +22,9 @@ _LONGEST_WAIT_FOR_STOP = 60.0
 
 _DEFAULT_HEALTH_INTERVAL = 30.0
 
+_UPDATE_DELAY = 10
+"""Seconds between two tasks of an update in which the first can fail on a wrong value."""
+
 
 def advice(
     service: Json,
@@ -84,6 +87,36 @@ def advice(
         )
 
 
+def wrong_value_advice(spec: Json, image: Json | None, tasks: int, *, has_room: bool) -> str | None:
+    """Return what a service lacks to keep a working task on a wrong value; None if nothing helps.
+
+    Without a delay, Swarm may replace the last old task before the first new one has failed.
+    """
+    update: Json = spec.get("UpdateConfig") or {}
+    may_grow = has_room and "Replicated" in spec["Mode"] and not _data_paths(spec, image)
+    if not tasks or (tasks == 1 and not may_grow):
+        return None
+    keys = []
+    if not 0 < parallelism_of(update) < max(tasks, 2):
+        keys.append("parallelism: 1")
+    if update.get("Delay", 0) < _UPDATE_DELAY * _NANO:
+        keys.append(f"delay: {_UPDATE_DELAY}s")
+    fixes = ["`replicas: 2`"] if tasks == 1 else []
+    if keys:
+        fixes.append(f"`update_config: {{{', '.join(keys)}}}`")
+    if not fixes:
+        return None
+    return (
+        "a wrong value may leave it without a working task. Surviving one takes two replicas and a"
+        f" delay between their updates. Set {' and '.join(fixes)}"
+    )
+
+
+def _data_paths(spec: Json, image: Json | None) -> list[str]:
+    volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
+    return [mount["Target"] for mount in writable_mounts(spec)] or sorted(volumes)
+
+
 def writable_mounts(spec: Json) -> list[Json]:
     """Return the mounts of a service's spec in which its tasks can store data."""
     mounts = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("Mounts") or ()
@@ -107,9 +140,7 @@ def _downtime_advice(
             " `update_config: {parallelism: 1}`"
         )
     why = "its one task stops before the next one starts"
-    volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
-    paths = [mount["Target"] for mount in writable_mounts(spec)] or sorted(volumes)
-    if paths:
+    if paths := _data_paths(spec, image):
         text = (
             f"{why}; keep it that way, since it can write to {', '.join(paths)}, and choose the"
             " time with `rollout.windows`"

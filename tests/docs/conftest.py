@@ -28,6 +28,9 @@ _CHECKS = {
 The demo's services check every second, which would take most of a page test's time.
 """
 
+_NO_DELAY = {" delay: 10s,": ""}
+"""A replacement that saves 20 s in each update."""
+
 
 def _running(scene: Scene) -> Iterator[Scene]:
     try:
@@ -52,7 +55,7 @@ def quick(tmp_path: Path, swarm: Engine, vault: VaultServer) -> Iterator[Scene]:
     if not isinstance(swarm, PrivateSwarm):
         pytest.skip("a page's names are nobody else's only on a private engine")
     stack = tmp_path / "demo.yml"
-    stack.write_text(instead((ROOT / "compose/demo.yml").read_text(), _CHECKS))
+    stack.write_text(instead((ROOT / "compose/demo.yml").read_text(), _CHECKS | _NO_DELAY))
     scene = Scene(Console(quiet=True), stack=stack, servers=(swarm, vault))
     command = ForkCommand(FORKS, scene.tools / "vault-bridge")
     try:

@@ -1,0 +1,29 @@
+"""Surviving a wrong value takes two replicas and a delay."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from bridge.setup.advice import wrong_value_advice
+
+DELAYED = {"Parallelism": 1, "Delay": 10 * 10**9}
+DATABASE = {"Config": {"Volumes": {"/data": {}}}}
+
+
+@pytest.mark.parametrize(
+    ("tasks", "update", "image", "keys"),
+    [
+        (2, DELAYED, None, []),
+        (2, {}, None, ["update_config: {delay: 10s}"]),
+        (2, {"Parallelism": 0}, None, ["update_config: {parallelism: 1, delay: 10s}"]),
+        (1, DELAYED, None, ["replicas: 2"]),
+        (1, {}, DATABASE, []),  # a second task could damage its data
+        (0, {}, None, []),
+    ],
+)
+def test_the_advice_names_only_what_is_missing(tasks, update, image, keys):
+    spec = {"Mode": {"Replicated": {}}, "TaskTemplate": {}, "UpdateConfig": update}
+    text = wrong_value_advice(spec, image, tasks, has_room=True)
+    assert re.findall("`(.+?)`", text or "") == keys
