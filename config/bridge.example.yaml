@@ -56,6 +56,7 @@ rollout:
   on_failure: service       # or all: after a failure, roll back every service that has the version
   on_unchanged: roll        # or skip: do not restart a service if a new KV version changes none of its files
   on_drift: repair          # or hold: if somebody changes a service's secret, leave it until the next version
+  guess_workers: true       # or false: tasks that exit with 0 confirm a version only with `kind: worker`
   on_finished_job: hold     # or scale_to_zero: update a stack's finished job at 0 replicas; the next deploy runs it
   # services: {"shop_queue_*": {kind: worker}}   # server, worker or job, if the bridge detects it wrongly
   # canary: [shop_worker]   # these get a new version first; the others follow once it is good there

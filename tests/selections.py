@@ -49,6 +49,7 @@ SIMULATIONS = frozenset(
         "decide/inputs/test_written_together.py",
         "decide/reuse/test_planner.py",
         "decide/rollout/test_chosen.py",
+        "decide/rollout/test_confirmation.py",
         "decide/rollout/test_failed_release.py",
         "decide/rollout/test_first_tasks.py",
         "decide/rollout/test_own_outage.py",

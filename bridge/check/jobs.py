@@ -6,7 +6,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.decide.rollout.situations.jobs import advice_for_held
-from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.decide.services.unknown_kind import may_need_kind, steps_to_declare
+from bridge.model.advice.words import in_words
+from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.task_history import TaskHistory
@@ -28,6 +30,21 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
             yield Finding(Level.NOTE, service.name, _rerun_message(service))
         elif service.stays_held and aliases:
             yield Finding(Level.WARNING, service.name, _hold_message(service, aliases))
+
+
+def check_kind(service: Service, view: SwarmView, rollout: Rollout) -> Iterator[Finding]:
+    """Report a service that may be a worker or a failing server."""
+    if not may_need_kind(service, view):
+        return
+    consequence = "It gets each version, but confirms none while they do"
+    if rollout.guesses_workers:
+        consequence = (
+            "The result of a rotation rests on a guess, so a failing server may confirm a wrong"
+            " value. `rollout.guess_workers: false` prevents that"
+        )
+    steps = in_words(steps_to_declare(service.name))
+    message = f"it has no `kind`, and its tasks exit with 0. {consequence}. To do: {steps}"
+    yield Finding(Level.WARNING, service.name, message)
 
 
 def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Finding]:

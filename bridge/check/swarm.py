@@ -12,7 +12,7 @@ from bridge.check.adoption import hold_message, unrotated_message
 from bridge.check.bake import check_bake
 from bridge.check.causes import refused_content
 from bridge.check.images import check_digests
-from bridge.check.jobs import check_jobs, check_worker
+from bridge.check.jobs import check_jobs, check_kind, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.check.vault_service import check_vault_services
@@ -43,7 +43,7 @@ from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
-from bridge.setup.advice import advice, writable_mounts
+from bridge.setup.advice import advice, writable_mounts, wrong_value_advice
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
@@ -281,6 +281,7 @@ def _check_services(
                 yield from check_bake(
                     service, raw, (images or {}).get(_image_name(raw)), desired.rollout
                 )
+                yield from check_kind(service, view, desired.rollout)
                 if is_worker:
                     yield from check_worker(view.history_of(service), raw)
     yield from check_digests(image_names)
@@ -317,6 +318,7 @@ def _check_spec(
         yield Finding(Level.ERROR, service.name, message, Exit.HELD)
     image = (images or {}).get(_image_name(raw))
     looked, tasks = images is not None, service.desired_tasks
+    has_room = not lack_of_room({**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes)
     warnings = advice(
         raw,
         image,
@@ -325,11 +327,15 @@ def _check_spec(
         timeout=timeout,
         aliases=aliases,
         is_worker=is_worker,
-        has_room=not lack_of_room({**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes),
+        has_room=has_room,
         on_host_network=on_host_network,
     )
     for warning in warnings:
         yield Finding(Level.WARNING, service.name, warning)
+    # Most services lack the delay, so it is only a note, which `deploy` does not repeat.
+    note = wrong_value_advice(raw["Spec"], image, tasks, has_room=has_room and not on_host_network)
+    if note and not is_worker:
+        yield Finding(Level.NOTE, service.name, note)
 
 
 def engine_socket(spec: Json) -> str | None:

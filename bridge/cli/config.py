@@ -6,6 +6,7 @@ import json
 import os
 import re
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
@@ -184,15 +185,19 @@ def _declaration(key: str, name: str, stack: Stack) -> str:
 
 def _read_swarm(options: Options, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
+    from bridge.decide.services.unknown_kind import may_need_kind
     from bridge.model.swarm.engine_rights import GUARDED
+    from bridge.observe.swarm.read import look_at_swarm
     from bridge.servers.swarm import Swarm
     from bridge.setup.from_swarm import running_stack, stack_of
 
     configuration = options.load(swarm_only=True)
+    desired = configuration.desired
     with closing(Swarm(configuration.settings.docker)) as swarm:
         services = [service["Spec"] for service in swarm.services()]
         secrets = [secret["Spec"] for secret in swarm.secrets()]
         is_guarded = GUARDED in swarm.version()
+        view = look_at_swarm(swarm, desired.instance, time.time(), rollout=desired.rollout)
     stacks = sorted(set(filter(None, map(stack_of, services))))
     if name and name not in stacks:
         present = ", ".join(stacks) or "none"
@@ -204,7 +209,8 @@ def _read_swarm(options: Options, name: str) -> Stack:
             " use the launcher on a manager.",
             err=True,
         )
-    return running_stack(services, secrets, configuration.desired, name or None)
+    workers = {service.name for service in view.services if may_need_kind(service, view)}
+    return running_stack(services, secrets, desired, name or None, workers=workers)
 
 
 def read_stack(files: Sequence[str], name: str) -> Stack:

@@ -245,6 +245,7 @@ def _desired(
             all_go_back=rollout.on_failure == "all",
             holds_drift=rollout.on_drift == "hold",
             skips_unchanged=rollout.on_unchanged == "skip",
+            guesses_workers=rollout.guess_workers,
             scales_finished_jobs=rollout.on_finished_job == "scale_to_zero",
             services=rules,
             windows=tuple(Window.read(window.allow, window.tz) for window in rollout.windows),

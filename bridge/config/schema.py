@@ -350,6 +350,10 @@ class Rollout(Model):
     """An update would run a finished job again. `hold` leaves it on its version, which stays in
     use. `scale_to_zero` updates it and sets its count to 0. Set here, that applies only to jobs
     that a deploy or swarm-cronjob starts again."""
+    guess_workers: bool = True
+    """Whether tasks that exit with 0 can confirm a version without `kind: worker`. A failing server
+    may exit like that too, so `init` writes `false`. Such a service then still gets each version,
+    but its secrets are `Held` until it has a `kind`."""
     services: dict[ServicePattern, ServiceKeys] = {}
     """`kind` and `on_finished_job` for services that no secret lists, by service name or pattern.
     For each key, the first match applies.

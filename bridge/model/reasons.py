@@ -186,6 +186,7 @@ class Reason(StrEnum):
     FIELDS_SHARED = "FieldsShared", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     TEMPLATING_ENDS = "TemplatingEnds", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     WOULD_RERUN = "WouldRerun", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
+    KIND_UNKNOWN = "KindUnknown", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.APART
     SWARM_REFUSED = "SwarmRefused", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     TRYING_AGAIN = "TryingAgain", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     UNMAPPED = "Unmapped", Family.UNMAPPED, Owner.BRIDGE, Alert.NO, Expiry.STAYS

@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from dataclasses import field as made_by
 from typing import Any
 
+from bridge.decide.services.unknown_kind import steps_to_declare
 from bridge.encode.yaml import dump
 from bridge.errors import ConfigError, Problem
+from bridge.model.advice.words import in_words
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_hand_made, is_valid_alias
@@ -88,6 +90,7 @@ def convert(
     else:
         _add_older_names(result.secrets, names, used.values())
     result.notes += _database_warnings(stack, used)
+    result.notes += _worker_warnings(stack, used)
     result.notes += pair_warnings(stack, used)
     return result
 
@@ -116,6 +119,21 @@ def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[Prob
             if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
                 taken = ", ".join(keys)
                 yield locate(f"it seems to be a {kind} server, and takes {taken}. {consequence}")
+
+
+def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[Problem]:
+    for key, locate in stack.workers.items():
+        if any(entry.key in converted for entry in stack.services[key]):
+            steps = in_words(steps_to_declare(_service_name(stack, key)))
+            yield locate(
+                "it may be a worker, whose tasks exit with 0. With `rollout.guess_workers: false`,"
+                " which `init` writes, a worker confirms no version without a `kind`."
+                f" To do: {steps}"
+            )
+
+
+def _service_name(stack: Stack, key: str) -> str:
+    return key if stack.is_running else f"{stack.name}_{key}"
 
 
 def _entry_names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[str, str]:
@@ -234,7 +252,7 @@ def _add_services(result: Converted, stack: Stack, names: Mapping[str, str]) -> 
 
 def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[str, str]) -> None:
     """Add one file of a stack's service."""
-    service = key if stack.is_running else f"{stack.name}_{key}"
+    service = _service_name(stack, key)
     if service not in services:
         services[service] = file
     elif isinstance(services[service], list):

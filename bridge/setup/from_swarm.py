@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -28,9 +28,18 @@ _DEFAULT_FIELDS = {"uid": "0", "gid": "0", "mode": "0444"}
 
 
 def running_stack(
-    services: Sequence[Spec], secrets: Sequence[Spec], desired: Desired, name: str | None
+    services: Sequence[Spec],
+    secrets: Sequence[Spec],
+    desired: Desired,
+    name: str | None,
+    *,
+    workers: Container[str] = (),
 ) -> Stack:
-    """Return the services of a stack, or all, with the hand-made secrets that need an entry."""
+    """Return the services of a stack, or all, with the hand-made secrets that need an entry.
+
+    Args:
+        workers: The names of the services without a ``kind`` whose tasks exit with 0.
+    """
     stack = Stack(name=name or _NO_STACK, is_running=True)
     selected = [service for service in services if name in (None, stack_of(service))]
     selected.sort(key=lambda service: service["Name"])
@@ -48,6 +57,7 @@ def running_stack(
             stack.notes.append(_at(key)(f"{message}; if they are not, give each its own entry"))
     for service in selected:
         _add_service(stack, service, keys)
+    stack.workers = {service: _at(service) for service in stack.services if service in workers}
     return stack
 
 

@@ -8,7 +8,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from bridge.errors import ConfigError, Problem
+from bridge.decide.services.workers import TIMER_DELAY
+from bridge.errors import NOT_UNDERSTOOD, ConfigError, Problem
+from bridge.keys.durations import duration
 from bridge.runtime.text_files import MIB
 from bridge.setup.databases import seems_a_database, seems_a_redis
 
@@ -82,6 +84,7 @@ class Stack:
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
         databases: The services that seem to be database servers.
         redis_servers: The services that seem to be Redis, or a fork of it.
+        workers: The services whose tasks seem to exit with 0 and be restarted.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
     """
 
@@ -93,6 +96,7 @@ class Stack:
     unfollowed: list[Problem] = field(default_factory=list, kw_only=True)
     redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
+    workers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
 
     def add(
@@ -119,6 +123,8 @@ class Stack:
                 self.databases[service] = partial(problem, at)
             elif seems_a_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
+            if _restart_delay(settings) >= TIMER_DELAY:
+                self.workers[service] = partial(problem, at)
             references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = self._merged(earlier, references) if earlier else references
@@ -156,6 +162,17 @@ class Stack:
             # The files that were not followed may declare them.
             raise ConfigError(tuple(self.unfollowed) or missing)
         return {reference.key: self.secrets[reference.key] for reference in references}
+
+
+def _restart_delay(service: Mapping[str, Any]) -> float:
+    """Return the seconds between two runs; 0 for a server or a job, and if they are unknown."""
+    if service.get("healthcheck") or service.get("ports"):
+        return 0.0
+    try:
+        policy = service["deploy"]["restart_policy"]
+        return duration(policy["delay"]) if policy.get("condition", "any") == "any" else 0.0
+    except NOT_UNDERSTOOD:
+        return 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
+import yaml
 
 from bridge.errors import Exit
 from tests.integration.vault_status import enable, wait
@@ -56,6 +57,49 @@ def test_a_worker_is_judged_by_how_it_ran_on_the_former_version(lab):
 
     lab.vault.write(lab.mount, "key", password="hasty")
     wait(lab, code=Exit.ROLL_FAILED)
+
+
+def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
+    """I16. Its password is revoked, and the replacement is wrong too."""
+    (database := lab.folder / "database").mkdir()
+    (database / "open").touch()
+    app = "sleep 2; while [ -e /database/open ]; do sleep 1; done; exit 1"
+    mounts = [{"Type": "bind", "Source": str(database), "Target": "/database"}]
+    on_the_first_version(lab, f'trap "exit 0" TERM; ({app}) | tee & wait $!', Mounts=mounts)
+    rollout = {"bake": "3s", "timeout": "1h"}
+    lab.settings(rollout=rollout | {"guess_workers": False})
+    enable(lab, lab.mount)
+    bridge = lab.start()
+    wait(lab, "--instance", lab.name("bridge"))
+    (database / "open").unlink()
+    eventually(lambda: exits(lab) > 2)
+    line = f"{lab.name('api')}: {{kind: worker}}"
+    assert line in " ".join(lab.cli("check").split())
+
+    lab.rotate("key")
+
+    output = wait(lab, "--until", "unused", code=Exit.HELD)
+    assert "Do not revoke" in output
+    assert line in output
+    assert line in " ".join(lab.cli("status", code=Exit.HELD).split())
+    assert 2 not in [event["version"] for event in bridge.lines("good")]
+    assert not bridge.lines("unused") + bridge.lines("rolling_back")
+
+    bridge.stop()
+    lab.settings(rollout=rollout | {"guess_workers": False, "services": yaml.safe_load(line)})
+    bridge = lab.start()
+    bridge.wait_for("good", docker_secret=lab.name("key_v2"))
+    assert "may be revoked" in wait(lab, "--until", "unused")
+    assert not bridge.lines("rolling")
+
+
+def test_convert_names_a_running_service_whose_tasks_exit_with_0(lab):
+    lab.swarm.call("POST", "/secrets/create", {"Name": lab.name("mail"), "Data": "eA=="})
+    secrets = [(lab.name("mail"), "key")]
+    lab.service("api", runs=False, replicas=1, command=["sleep", "1"], secrets=secrets)
+    lab.secret("key", {})
+    eventually(lambda: exits(lab) > 1)
+    assert f"`{lab.name('api')}: {{kind: worker}}`" in lab.run("config", "convert").stderr
 
 
 def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab):

@@ -9,6 +9,11 @@ from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.rollout.assessing.first_tasks import failed_alias_marks, first_task_marks
 from bridge.decide.rollout.assessing.proof import proved_version
 from bridge.decide.rollout.binding.chosen import chosen_marks
+from bridge.decide.rollout.confirmation import (
+    services_in_doubt,
+    why_withheld,
+    withhold_confirmation,
+)
 from bridge.decide.rollout.judging.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import has_had_no_node
@@ -31,10 +36,11 @@ from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import masked_marks
 from bridge.model.stored.requests import APPROVED, Approval, Do
+from bridge.model.stored.unconfirmed import Unconfirmed
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.labels import ASKED, GOOD, REFUSED
+from bridge.model.versions.labels import ASKED, GOOD, REFUSED, UNCONFIRMED
 
 
 def keep_up(versions: Versions, services: Services, context: Context) -> Decision:
@@ -80,7 +86,8 @@ def _upkeep_of_secret(
         chains += one_by_one(*deletion_marks(target), *pruning.removals)
     chains += (*_verdict_notes(target, context), *approvals_over(target, swarm.approvals, swarm))
     wake = (*pruning.wake, *_deletion_times(target, context))
-    return Decision(chains=chains, wake=wake).about(target.secret.name)
+    decision = Decision(chains=chains, wake=wake) + withhold_confirmation(target, rollouts)
+    return decision.about(target.secret.name)
 
 
 def _unmasked_marks(target: Target, context: Context) -> Iterator[Annotate]:
@@ -140,7 +147,16 @@ def good_mark(
         if absent := [r.service.name for r in rollouts if has_had_no_node(r, version)]:
             why += f", apart from {', '.join(absent)}, which cannot be scheduled"
         put = {GOOD: timestamp(context.now)}
-        yield Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put)
+        reason = Reason.CONVERGED
+        names = services_in_doubt(version, rollouts)
+        if version.unconfirmed:
+            names |= version.unconfirmed.services
+        if names:
+            # One write has both labels, so that no crash leaves the version confirmed (I10).
+            put[UNCONFIRMED] = Unconfirmed(names).write()
+            reason = Reason.KIND_UNKNOWN
+            why = why_withheld(names)
+        yield Annotate.on(version, reason=reason, why=why, put=put)
 
 
 def commands_over(

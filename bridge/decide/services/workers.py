@@ -94,7 +94,8 @@ def runs_of(service: Service, context: Context) -> Runs:
         return NO_RUNS
 
     usual = record.run if record else 0.0
-    expected = 0.0 if _has_timer_delay(service) else usual
+    is_judged = not _exits_mean_nothing(service, context)
+    expected = usual if is_judged and not _has_timer_delay(service) else 0.0
     regular: set[str] = set()
     resting: dict[str, float] = {}
     slots = [slot.without_outlived_updates() for slot in history.slots]
@@ -111,10 +112,18 @@ def runs_of(service: Service, context: Context) -> Runs:
         usual=usual,
         regular=frozenset(regular),
         resting=frozenset(resting),
-        early=_exits_early(service, runs_by_slot, usual),
+        early=is_judged and _exits_early(service, runs_by_slot, usual),
         until=min(resting.values(), default=None),
         exited=frozenset(run.task.id for runs in runs_by_slot for run in runs),
     )
+
+
+def _exits_mean_nothing(service: Service, context: Context) -> bool:
+    """Return whether exits with 0 on both versions count neither for the new one nor against it.
+
+    The rollout then goes on as a worker's, and ``rollout/confirmation.py`` withholds the success.
+    """
+    return not (context.rollout.guesses_workers or service.declared or service.serves)
 
 
 def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
@@ -143,12 +152,13 @@ def _is_plainly_a_worker(service: Service, runs_by_slot: Sequence[Sequence[Run]]
     """Return whether runs look like a worker's, although nothing is there to compare them with."""
     if service.serves or not any(runs_by_slot):
         return False
-    if _is_timer(service):
+    if is_timer(service):
         return True
     return any(sum(run.seconds >= SHORTEST_RUN for run in runs) > 1 for runs in runs_by_slot)
 
 
-def _is_timer(service: Service) -> bool:
+def is_timer(service: Service) -> bool:
+    """Return whether a spec has a long restart delay, and neither a health check nor a port."""
     return _has_timer_delay(service) and not service.serves
 
 
@@ -189,7 +199,11 @@ def proving_time(
     longest = _run_to_outlast(service, record, swarm)
     if not _has_timer_delay(service):
         # One that is always up, and exits only now and then, is as good as a server.
-        return _OUTLASTING * longest if longest <= timeout else 0.0
+        if longest <= timeout:
+            return _OUTLASTING * longest
+        if _exits_mean_nothing(service, context) and runs.usual < LATELY:
+            return _OUTLASTING * runs.usual  # the long run may be a server's life before it failed
+        return 0.0
     if not longest and service.declared == ServiceKind.WORKER:
         return timeout  # its runs end, but nobody has seen when
     return _OUTLASTING * longest
@@ -246,7 +260,7 @@ def _may_never_have_been_healthy(
     A task that the engine stops for never becoming healthy exits with 0 too. But the runs of a
     timer, and very short ones, are easily missed.
     """
-    if _is_timer(service) or (record and 0 < record.run <= SHORTEST_RUN):
+    if is_timer(service) or (record and 0 < record.run <= SHORTEST_RUN):
         return False
     if service.declared == ServiceKind.WORKER and not service.serves:
         return False
@@ -300,7 +314,8 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
-    if not recorded and _is_a_failing_server(history, context.swarm, up_for):
+    may_be_a_server = not (recorded or _exits_mean_nothing(service, context))
+    if may_be_a_server and _is_a_failing_server(history, context.swarm, up_for):
         return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
@@ -315,7 +330,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     # No task has exited yet.
     if service.declared == ServiceKind.WORKER:
         return float(round(min(up_for, _UNFINISHED_RUN)))
-    if record is None and _is_timer(service) and up_for <= _UNFINISHED_RUN:
+    if record is None and is_timer(service) and up_for <= _UNFINISHED_RUN:
         return 1.0  # none has stayed up either, so the restart delay is all that is known
     return 0.0
 
@@ -404,7 +419,7 @@ def _ended_lives(history: TaskHistory) -> list[float]:
 def _measured_run(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> float:
     """Return the shortest of some runs, or else the recorded one; 0 for a server."""
     usual = _shortest(runs) if runs else recorded
-    if recorded and (len(runs) < _ENOUGH_RUNS or _is_timer(service)):
+    if recorded and (len(runs) < _ENOUGH_RUNS or is_timer(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
         usual = min(usual, recorded)
     if service.declared == ServiceKind.WORKER:
@@ -422,7 +437,7 @@ def _runs_before_doubt(history: TaskHistory, swarm: SwarmView) -> list[Run]:
     sound = []
     for runs in history.runs_by_slot():
         for run in runs:
-            exited_at_once = run.seconds < SHORTEST_RUN and not _is_timer(service)
+            exited_at_once = run.seconds < SHORTEST_RUN and not is_timer(service)
             if not (exited_at_once or _had_doubtful_version(run.task, swarm)):
                 sound.append(run)
     return sound

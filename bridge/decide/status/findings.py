@@ -20,6 +20,12 @@ from bridge.model.stored.verdicts import Refusal
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 
+_AFTER_ROLLOUT = {
+    Reason.RELEASE_ROLLED_BACK: (Rank.RELEASE_LOST, Rank.SERVICE_LOST_RELEASE),
+    Reason.KIND_UNKNOWN: (Rank.KIND_UNKNOWN, Rank.SERVICE_OF_UNKNOWN_KIND),
+}
+"""The holds on a service that hold up no update, with their ranks for it and for its secret."""
+
 
 @dataclass(kw_only=True, slots=True)
 class Findings:
@@ -62,26 +68,28 @@ def findings_of(subject: Subject, context: Context) -> Findings:
             alarm_finding(subject.alarm, subject.deadlines, context, is_only_outage=is_only_outage)
         )
 
-    lost_releases = {h.service: h for h in subject.holds if h.reason == Reason.RELEASE_ROLLED_BACK}
-    for name in sorted(lost_releases):
-        finding = lost_releases[name].as_finding(Rank.RELEASE_LOST)
-        of_services.append(_for_secret(finding, Rank.SERVICE_LOST_RELEASE))
+    later: dict[str, list[StatusFinding]] = {}
+    holds = {(h.service, h.reason): h for h in subject.holds if h.reason in _AFTER_ROLLOUT}
+    for key in sorted(holds):
+        hold = holds[key]
+        rank_for_service, rank_for_secret = _AFTER_ROLLOUT[hold.reason]
+        finding = hold.as_finding(rank_for_service)
+        later.setdefault(hold.service, []).append(finding)
+        of_services.append(_for_secret(finding, rank_for_secret))
 
     of_secret += subject.reported
     return Findings(
         shown=leading((*of_secret, *of_services)),
         of_secret=of_secret,
-        users=[_completed(user, refusal, lost_releases.get(user.name)) for user in subject.users],
+        users=[_completed(user, refusal, later.get(user.name, ())) for user in subject.users],
         has_failure=delivery.state == State.DEGRADED,
         refusal=refused,
     )
 
 
-def _completed(user: User, refusal: Refusal | None, lost_release: Hold | None) -> User:
+def _completed(user: User, refusal: Refusal | None, later: Sequence[StatusFinding]) -> User:
     """Return a service with the findings that do not come from the rollout step."""
-    added = []
-    if lost_release:
-        added.append(lost_release.as_finding(Rank.RELEASE_LOST))
+    added = list(later)
     if refusal and user.name in refusal.services:
         update = leading(user.findings)
         if update.state == State.ROLLING:

@@ -104,14 +104,14 @@ def _holding_vault(target: Target, destroyed: Collection[str], swarm: SwarmView)
 
 
 def _newest_good(target: Target) -> set[str]:
-    """Return the id of the newest good version, unless services may not be rolled back to it.
+    """Return the ids of the newest good and confirmed versions, if services may return to them.
 
-    While no service runs a secret, any number of untried versions may follow that one.
+    While no service runs a secret, any number of untried versions may follow them.
     """
-    version = next((v for v in target.mirrors if v.good and not v.withdrawn), None)
-    if version is None or not is_usable(version, Purpose.ROLLOUT, target.facts_of(version)):
-        return set()
-    return {version.id}
+    good = [v for v in target.mirrors if v.good and not v.withdrawn]
+    confirmed = [version for version in good if version.confirmed]
+    newest = good[:1] + confirmed[:1]
+    return {v.id for v in newest if is_usable(v, Purpose.ROLLOUT, target.facts_of(v))}
 
 
 def _default_of_rollback(target: Target, retain: Retain) -> set[str]:

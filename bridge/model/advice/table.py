@@ -341,6 +341,10 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
         Step("remove the job after its run"),
         RENDER_NEXT_RUN,
     ),
+    Reason.KIND_UNKNOWN: (
+        Step("read the service's log", _LOGS),
+        Step("declare it a worker or a server in `rollout.services`", Setting("kind"), then=True),
+    ),
     Reason.LABEL_MISTAKEN: (Step("correct the service's label"),),
 }
 

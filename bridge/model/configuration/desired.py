@@ -420,6 +420,7 @@ class Rollout:
         scales_finished_jobs: Whether a finished job is updated, and scaled to 0 so that it does not
             run again. Otherwise it is held.
         services: The rules for single services. The first that settles a matter applies.
+        guesses_workers: Whether an exit with 0 may confirm a version without ``kind: worker``.
         is_bake_set: Whether the file names ``bake``. The digest omits it, as earlier releases did.
     """
 
@@ -436,6 +437,7 @@ class Rollout:
     skips_unchanged: bool = False
     scales_finished_jobs: bool = False
     services: tuple[ServiceRule, ...] = ()
+    guesses_workers: bool = True
     is_bake_set: bool = field(default=False, repr=False)
 
     def bake_for(self, unhealthy_after: float) -> float:
@@ -550,6 +552,7 @@ class Desired:
             ", file=''",
             ", skips_unchanged=False",
             ", scales_finished_jobs=False, services=()",
+            ", guesses_workers=True",
             ", aliases=()",
             ", alias=False",
             ", every=60.0",

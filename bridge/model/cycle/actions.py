@@ -27,6 +27,7 @@ from bridge.model.versions.labels import (
     END_ASKED,
     GOOD,
     ROLL,
+    UNCONFIRMED,
     labels_by_service,
     origin_of,
     read_by_name,
@@ -277,7 +278,7 @@ class Annotate:
     @property
     def transition(self) -> Event:
         """The log event for this change of the version; ``NOTED`` for bookkeeping."""
-        if self.reason == Reason.CONVERGED and GOOD in self.put:
+        if self.reason == Reason.CONVERGED and (GOOD in self.put or UNCONFIRMED in self.drop):
             return Event.GOOD
         return _TRANSITIONS.get(self.reason, Event.NOTED)
 

@@ -22,6 +22,7 @@ from bridge.model.stored.replaced import Replaced, read_replaced
 from bridge.model.stored.requests import OperatorRequest, Request
 from bridge.model.stored.since import Since
 from bridge.model.stored.stale_deploy import StaleDeploy
+from bridge.model.stored.unconfirmed import Unconfirmed
 from bridge.model.text.times import instant, moment
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
@@ -51,6 +52,7 @@ from bridge.model.versions.labels import (
     SHAPE,
     SINCE,
     UNCHANGED,
+    UNCONFIRMED,
     UNUSED,
     labels_by_service,
     origin_of,
@@ -75,6 +77,7 @@ class SecretVersion:
         instance: The bridge instance that manages it.
         secret: The secret's name in the configuration.
         good: When all services had converged and baked on it, RFC 3339; empty until then.
+        unconfirmed: The services for which ``good`` is not reported; None without any.
         unused: Since when no service or task has referred to it while a newer version is good, RFC
             3339; otherwise empty.
         retired: The former value of ``unused``, if that was withdrawn; otherwise empty.
@@ -127,6 +130,7 @@ class SecretVersion:
     secret: str
     identity: Identity
     good: str = ""
+    unconfirmed: Unconfirmed | None = None
     unused: str = ""
     retired: str = ""
     deletion: Deletion = Deletion.NONE
@@ -294,6 +298,12 @@ class SecretVersion:
         """Whether Vault lost the version through a restore from an older snapshot."""
         quarantine = self.asides.get("")
         return quarantine is not None and quarantine.by == By.RESTORE
+
+    @property
+    def confirmed(self) -> str:
+        """``good`` as reports may show it: empty until the version is first confirmed."""
+        is_withheld = self.unconfirmed and not self.unconfirmed.was_confirmed
+        return "" if is_withheld else self.good
 
     @property
     def has_failed(self) -> bool:
@@ -610,6 +620,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         secret=origin.secret,
         identity=origin.identity,
         good=labels.get(GOOD, ""),
+        unconfirmed=Unconfirmed.read(labels[UNCONFIRMED]) if UNCONFIRMED in labels else None,
         unused=labels.get(UNUSED, ""),
         retired=labels.get(RETIRED, ""),
         deletion=_deletion(labels.get(DELETION, ""), damaged=Deletion.DELETED),

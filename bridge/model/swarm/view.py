@@ -552,6 +552,12 @@ class SwarmView:
         )
 
     @cached_property
+    def unconfirmed_identities(self) -> frozenset[Identity]:
+        """The Vault versions that a service has without confirming them, under any name."""
+        labelled = (version for version in self.mirrors if version.unconfirmed)
+        return frozenset(v.identity for v in labelled if v.id in self.services_by_secret)
+
+    @cached_property
     def identities_declared_unused(self) -> frozenset[Identity]:
         """The Vault versions that any secret on their path has declared unused."""
         return frozenset(version.identity for version in self.mirrors if version.unused)

@@ -72,7 +72,7 @@ def _rotation(version: SecretVersion, overlap: Span | None, writer: str) -> Rota
         created=moment(version.identity.created, version.created),
         mirrored=version.created,
         begun=history.started,
-        good=known_moment(version.good),
+        good=known_moment(version.confirmed),
         ended=history.ended,
         both=overlap,
         aside=version.quarantined,

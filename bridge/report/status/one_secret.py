@@ -186,7 +186,7 @@ def standing(version: SecretVersion) -> str:
         return "failed" if version.has_failed else "unused"
     if version.has_failed:
         return "failed before"
-    if version.good:
+    if version.confirmed:
         return "good"
     attempts = VersionHistory(version).attempts.values()
     return "untried" if any(attempt.untried for attempt in attempts) else "on trial"
@@ -243,7 +243,7 @@ def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str,
                 "content_created": version.content_dates.created,
                 "unchanged": version.content_dates.unchanged,
                 "standing": standing(version),
-                "good": version.good or None,
+                "good": version.confirmed or None,
                 "services": sorted(
                     service.name for service in swarm.services_by_secret.get(version.id, ())
                 ),

@@ -49,12 +49,15 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
     rollout = rollouts.get(condition.name)
     if rollout and (rollout.unhealthy or rollout.phase == Phase.UNKNOWN):
         return False
-    return condition.state != State.ROLLING and condition.reason != Reason.SERVICE_UNHEALTHY
+    may_fail = condition.reason in (Reason.SERVICE_UNHEALTHY, Reason.KIND_UNKNOWN)
+    return condition.state != State.ROLLING and not may_fail
 
 
 def _is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
+    if version.unconfirmed and condition.services:
+        return True  # exits with 0 are all that some service has shown
     if may_crash_on(version, swarm, swarm.as_of):
         return True  # the rollout of another secret hides that from the service's condition
     # A synced secret only warns of earlier losses, which are replaced.

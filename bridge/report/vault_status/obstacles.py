@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bridge.decide.rollout.situations.jobs import left_at_zero, steps_to_run
+from bridge.decide.services.unknown_kind import guessed_runs, steps_to_declare
 from bridge.decide.status.advice import next_steps
 from bridge.decide.versions.choose import not_understood
 from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
@@ -68,6 +69,16 @@ def of_jobs_at_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle
     for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
         if note := left_at_zero(job, swarm):
             yield _obstacle(note, *steps_to_run(job, swarm))
+
+
+def of_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
+    """Yield the services that a success takes for workers. They hold up nothing."""
+    users = swarm.services_by_secret.get(complete.id, ())
+    for name in sorted(s.name for s in users if guessed_runs(s, swarm, [complete.id])):
+        text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
+        check = Step(f"read the log of {name} before anything is revoked")
+        declare, alternative = steps_to_declare(name)
+        yield _obstacle(text, check, replace(declare, then=True), alternative)
 
 
 def of_untried(

@@ -59,6 +59,7 @@ MAX_ANNOTATION = 512
 """Bytes that Vault allows in a value of custom metadata."""
 
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
+_HOLD_NO_UPDATE = (Reason.RELEASE_ROLLED_BACK, Reason.KIND_UNKNOWN)
 _BLOCKED = {reason for reason in Reason if reason.family == Family.BLOCKED}
 _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
 
@@ -234,6 +235,7 @@ def _entries(
                 requests=inbox,
                 configured=secrets.keys(),
                 has_pending_step=name in pending,
+                guesses_workers=desired.rollout.guesses_workers,
             )
             entries[name] = secret.entry(plan, hand_made.get(name, ()))
     return entries
@@ -284,7 +286,7 @@ def _requests_document(world: World, requests: RequestSettings | None) -> dict[s
 
 
 def _holds_of_rotations(plan: Plan) -> dict[str, tuple[Hold, ...]]:
-    lasting = (h for h in plan.holds if not h.waits and h.reason != Reason.RELEASE_ROLLED_BACK)
+    lasting = (h for h in plan.holds if not h.waits and h.reason not in _HOLD_NO_UPDATE)
     return grouped((hold.secret, hold) for hold in lasting)
 
 
@@ -328,6 +330,7 @@ class _Secret:
     requests: advice.Requests | None = field(kw_only=True)
     configured: Collection[str] = field(kw_only=True)
     has_pending_step: bool = field(kw_only=True)
+    guesses_workers: bool = field(kw_only=True)
 
     @property
     def source(self) -> Source:
@@ -542,6 +545,8 @@ class _Secret:
             waits_for += obstacles.of_crash_loop(current, swarm)
         if reached and (former := unretired(reached, self.versions, swarm)):
             waits_for += obstacles.of_former(reached, former, swarm, self.configured)
+        if reached and self.guesses_workers:
+            waits_for += obstacles.of_guessed_workers(reached, swarm)
         return [*waits_for, *obstacles.of_jobs_at_zero(self.condition, swarm)]
 
     def _resumes(self, current: SecretVersion | None) -> str | None:
@@ -599,7 +604,9 @@ class _Secret:
         if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
             return None
         readable = self.source.versions(document, vault.as_of)
-        sound = (v for v in self.versions if v.good and not (v.quarantined or v.declared_unused))
+        sound = (
+            v for v in self.versions if v.confirmed and not (v.quarantined or v.declared_unused)
+        )
         good = (version.identity for version in sound if version.id in used)
         return next(
             (v.version for v in good if v in readable and v.version < document.current), None

@@ -41,6 +41,7 @@ _ALTHOUGH_IN_USE = {
     Reason.VERSION_DELETED: "it is deleted in Vault",
     Reason.VERSION_DESTROYED: "it is destroyed in Vault",
     Reason.ALIAS_OUTDATED: "a deploy would still bring the former value",
+    Reason.KIND_UNKNOWN: "it is not confirmed",
     Reason.UNMAPPED: "the bridge no longer follows its source",
 }
 """The problem of a secret whose tasks all have the newest version, which is therefore not held."""

@@ -1,0 +1,54 @@
+"""Finds the services that may be workers or failing servers: only ``kind`` can say which."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from bridge.decide.services.workers import is_timer, seems_a_worker
+from bridge.model.advice.step import Setting, Step, Steps
+from bridge.model.swarm.service import LATELY, Service
+from bridge.model.swarm.task_history import Expected, Run
+from bridge.model.swarm.view import SwarmView
+
+
+def guessed_runs(service: Service, swarm: SwarmView, having: Collection[str] = ()) -> list[Run]:
+    """Return the exits with 0 that only a guess keeps from counting as failures.
+
+    Args:
+        having: Ids of the versions that a task must have had.
+    """
+    history = swarm.history_of(service)
+    if service.declared is not None or service.exits or history.expected != Expected.EXITS:
+        return []
+    guessed = []
+    for slot in history.runs_by_slot():
+        runs = [run for run in slot if run.task.secret_ids.issuperset(having)]
+        if not is_timer(service):
+            runs = [run for run in runs if run.seconds < LATELY]  # the others have stayed up
+        # One exit of a server is no loop: somebody may have stopped its container.
+        if len(runs) > 1 or (runs and seems_a_worker(service, swarm)):
+            guessed += runs
+    return guessed
+
+
+def may_need_kind(service: Service, swarm: SwarmView) -> bool:
+    """Return whether a service has no ``kind``, and its next rollout may take it for a worker."""
+    if service.declared is not None or service.exits:
+        return False
+    runs_by_slot = swarm.history_of(service).runs_by_slot()
+    if any(sum(run.seconds < LATELY for run in runs) > 1 for runs in runs_by_slot):
+        return True
+    return any(runs_by_slot) and seems_a_worker(service, swarm)
+
+
+def steps_to_declare(name: str) -> Steps:
+    """Return the lines of the configuration that settle a service's kind."""
+    # In a secret's `services`, the entry would also mount the file against a deploy.
+    return (
+        Step(
+            "add this line below `rollout.services`",
+            Setting(name, "{kind: worker}"),
+            when="the service's log shows that its runs succeed",
+        ),
+        Step("add this one", Setting(name, "{kind: server}"), when="its tasks should stay up"),
+    )

@@ -1,0 +1,34 @@
+"""The label that withholds a good version's confirmation, under ``guess_workers: false``."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+
+from bridge.errors import NOT_UNDERSTOOD
+
+
+@dataclass(frozen=True, slots=True)
+class Unconfirmed:
+    """The services whose only evidence for a version is that their tasks exit with 0.
+
+    Attributes:
+        services: Their names. Unlike an id, a name outlasts ``docker stack rm`` and a deploy.
+        was_confirmed: Whether the exits were found only after the version was reported as good.
+    """
+
+    services: frozenset[str] = frozenset()
+    was_confirmed: bool = False
+
+    def write(self) -> str:
+        """Return the label's value."""
+        return json.dumps({"services": sorted(self.services), "late": self.was_confirmed})
+
+    @classmethod
+    def read(cls, text: str) -> Unconfirmed:
+        """Parse the label's value. A damaged one names no service, so the tasks decide."""
+        try:
+            raw = json.loads(text)
+            return cls(frozenset(map(str, raw["services"])), bool(raw.get("late")))
+        except NOT_UNDERSTOOD:
+            return cls()

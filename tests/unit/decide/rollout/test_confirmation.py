@@ -1,0 +1,210 @@
+"""``guess_workers: false``: exits with 0 withhold a version's confirmation, and nothing else."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.check.jobs import check_kind
+from bridge.decide.status.advice import next_steps
+from bridge.errors import Exit
+from bridge.model.advice.words import in_words
+from bridge.model.configuration.desired import (
+    FileFields,
+    Mapping,
+    Retain,
+    ServiceKind,
+    ServiceRule,
+)
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.reporting.events import Event
+from bridge.model.stored.unconfirmed import Unconfirmed
+from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.service_kinds import with_kinds
+from bridge.operate.requests import Operator
+from bridge.report.vault_status.documents import SECRETS
+from tests.model.harness.status import Status
+from tests.model.models.leased_model import at_rest
+from tests.support.one_service import OneService
+
+
+class Exiting(OneService):
+    """``api`` has stayed up for eleven minutes, and then begins to exit with 0."""
+
+    def __init__(self, *, guesses_workers=False, **settings):
+        self.events = []
+        super().__init__(guesses_workers=guesses_workers, bake=10.0, **settings)
+
+    def begins_to_exit(self, run=7, exits=3):
+        self.clock.now += 660
+        self.swarm.workers["api"] = run
+        for _ in range((exits - 1) * (run + 7) + 2):
+            self.tick()
+        self.restart()
+        self.events.clear()
+        self.sent.clear()
+        return self
+
+    def an_action_has_ended(self, outcome):
+        super().an_action_has_ended(outcome)
+        if isinstance(outcome.action, Annotate):
+            self.events.append(outcome.action.transition)
+
+    def rotate(self, value, name="db"):
+        self.vault.write(name, value)
+        self.until(lambda: value in self.spec, 60)
+        self.until(lambda: self.version(self.vault.current(name), name).good, 150)
+        self.seconds_pass(3)
+
+    def declare(self, kind):
+        self.configure_rollout(services=(ServiceRule("api", kind),))
+
+    def look(self):
+        return with_kinds(super().look(), self.desired.rollout)
+
+    def document(self, name="db"):
+        return Status(self.desired, self.former, self.plan).documents[SECRETS + name]
+
+    def assert_unconfirmed(self):
+        document = self.document()
+        assert (document.complete, document.former, document.unused) == (None, "in use", ())
+        assert not {Event.GOOD, Event.UNUSED} & set(self.events)
+
+    def check(self):
+        view = self.look()
+        findings = check_kind(view.service_by_name["api"], view, self.desired.rollout)
+        return " ".join(finding.message for finding in findings)
+
+
+@pytest.mark.parametrize(
+    ("run", "exits", "rotated_before"), [(2, 3, True), (7, 1, False), (20, 3, False)]
+)
+def test_a_typo_is_not_confirmed_and_its_correction_is(run, exits, rotated_before):
+    bench = Exiting()
+    if rotated_before:
+        bench.rotate("second")  # its record has the server's uptime
+    bench.begins_to_exit(run, exits).rotate("typo")
+    bench.assert_unconfirmed()
+    code, condition = bench.status()
+    assert (code, condition.reason) == (Exit.HELD, Reason.KIND_UNKNOWN)
+
+    bench.swarm.workers.clear()
+    bench.rotate("right")
+    assert bench.document().former == "unused"
+    assert [value for _, value in bench.sent] == ["typo", "right"]
+
+
+def test_each_version_arrives_and_the_advised_line_confirms_the_last():
+    bench = Exiting()
+    (secret,) = bench.desired.secrets
+    unlisted = replace(secret, services=(), aliases=(("", "db"),))
+    bench.desired = replace(bench.desired, secrets=(unlisted,), retain=Retain(1, 0.0))
+    bench.begins_to_exit()
+    assert "`api: {kind: worker}`" in bench.check()
+    for value in ("db2", "db3", "db4"):
+        bench.rotate(value)
+        bench.assert_unconfirmed()
+        assert bench.swarm.value(bench.look().secret_by_lower_name["db"].id) == value
+    assert bench.status()[1].versions == (
+        1,
+        3,
+        4,
+    )  # the last one that is known to have worked stays
+    assert "`api: {kind: worker}`" in in_words(next_steps(bench.status()[1]))
+
+    bench.declare(ServiceKind.WORKER)
+    bench.until(lambda: bench.document().former == "unused", 10)
+    assert bench.events.count(Event.GOOD) == 1
+    assert [value for _, value in bench.sent] == ["db2", "db3", "db4"]
+    assert not bench.check()
+
+
+def test_a_later_wave_and_another_secret_do_not_wait():
+    bench = Exiting(secrets=("db", "key"), waves=(("api",),))
+    web = bench.swarm.deploy("web", 1, "pause")
+    db, key = bench.desired.secrets
+    db = replace(db, services=(*db.services, Mapping("web", (FileFields("db"),))))
+    bench.desired = replace(bench.desired, secrets=(db, key))
+    bench.cycles_come_to_rest()
+    bench.begins_to_exit().rotate("db2")
+    assert bench.version(2).has_baked(web)
+    bench.rotate("key2", "key")
+    bench.assert_unconfirmed()
+
+
+def test_another_secret_of_the_path_does_not_free_the_value():
+    bench = Exiting()
+    bench.swarm.deploy("web", 1, "pause")
+    (db,) = bench.desired.secrets
+    twin = replace(db, name="twin", services=(Mapping("web", (FileFields("db"),)),))
+    bench.desired = replace(bench.desired, secrets=(twin, db))
+    bench.cycles_come_to_rest()
+    bench.begins_to_exit(run=20).rotate("db2")
+    assert "" < bench.version(2, "twin").good < bench.version(2).good
+    assert Event.UNUSED not in bench.events
+
+
+def test_kind_server_turns_the_exits_into_failures():
+    bench = Exiting().begins_to_exit()
+    bench.rotate("typo")
+    bench.declare(ServiceKind.SERVER)
+    bench.seconds_pass(25)
+    bench.assert_unconfirmed()
+    assert bench.status()[1].reason == Reason.SERVICE_UNHEALTHY
+
+
+def test_scaling_to_0_confirms_nothing():
+    bench = Exiting().begins_to_exit()
+    bench.rotate("typo")
+    bench.swarm.edit(bench.api, lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
+    bench.seconds_pass(10)
+    bench.assert_unconfirmed()
+
+
+def test_a_task_that_stays_up_confirms_the_version():
+    bench = Exiting().begins_to_exit()
+    bench.rotate("db2")
+    bench.swarm.workers.clear()
+    bench.seconds_pass(15)
+    bench.assert_unconfirmed()
+    bench.clock.now += LATELY
+    bench.until(lambda: bench.document().former == "unused", 10)
+
+
+def test_without_the_key_a_success_names_the_guess_and_the_key_withdraws_it():
+    bench = Exiting(guesses_workers=True).begins_to_exit()
+    assert "guess_workers: false" in bench.check()
+    bench.rotate("typo")
+    assert bench.document().former == "unused"
+    assert "guess that api" in bench.document().summary
+
+    bench.events.clear()
+    bench.configure_rollout(guesses_workers=False)
+    bench.seconds_pass(3)
+    bench.assert_unconfirmed()
+    bench.declare(ServiceKind.WORKER)
+    bench.until(lambda: bench.document().former == "unused", 10)
+    assert Event.GOOD not in bench.events  # the rotation was recorded already
+
+
+@pytest.mark.parametrize("kind", ["dynamic", "static"])
+def test_leased_credentials_are_replaced_and_revoked_as_usual(kind):
+    model = at_rest(["pause", "pause"], kind=kind)
+    model.configure_rollout(guesses_workers=False)
+    model.swarm.workers["a"] = 8
+    model.seconds_pass(30)
+    for number in (2, 3):
+        operator = Operator(model.swarm, model.desired, clock=model.clock)
+        operator.rotate("db", "", at_once=False, first=False)
+        model.seconds_pass(45)
+        newest, *older = model.look().mirrors_of("default", "db")
+        assert newest.identity.version == number
+        assert newest.unconfirmed
+        assert all(version.leased.ended for version in older)
+
+
+@pytest.mark.parametrize("text", ["", "[]", '{"services": 1}'])
+def test_a_damaged_label_names_no_service(text):
+    assert Unconfirmed.read(text) == Unconfirmed()
