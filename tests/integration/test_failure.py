@@ -425,3 +425,33 @@ def test_exit_code_255_on_an_overlay_network_is_a_crash(lab: Lab, action: str) -
     finally:
         lab.swarm.remove(lab.prefix)
         eventually(lambda: lab.swarm.remove_networks(lab.prefix))
+
+
+def test_a_rollback_that_ends_during_a_read_lets_no_typo_spread(lab):
+    first, second = _deploy(lab, [("rollback", 1, "start-first")] * 2, {"max_in_flight": 1})
+
+    def monitor_for_longer(spec):
+        spec["UpdateConfig"]["Monitor"] = 30 * 10**9
+        spec["RollbackConfig"] = {"Parallelism": 1, "Monitor": 5 * 10**9}
+
+    def state():
+        return lab.swarm.service(lab.name(first)).get("UpdateStatus", {}).get("State", "")
+
+    def answer_after_the_rollback(exchange, _phase):
+        if "/tasks" in exchange.path and state() == "rollback_started":
+            delayed.append(exchange)
+            eventually(lambda: state() == "rollback_completed")
+
+    lab.swarm.update_service(lab.name(first), monitor_for_longer)
+    _, engine = lab.through_proxies()
+    lab.vault.write(lab.mount, "pw", password="poison")
+    delayed = []
+    with lab.loop() as loop:
+        while not lab.updates(engine, first):
+            loop.step(vault=True)
+        eventually(lambda: state() == "rollback_started")
+        engine.hook = answer_after_the_rollback
+        plan, _ = loop.sync(120)
+    assert delayed
+    assert plan.conditions[0].reason == "RollFailed"
+    assert (lab.updates(engine, first), lab.updates(engine, second)) == (1, 0)

@@ -19,14 +19,16 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.together import held_for_partners
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.rollout import Phase
+from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
+from bridge.model.swarm.service import PAUSED
 
 
 def admit(rollouts: Sequence[ServiceRollout], requested: frozenset[str], context: Context) -> None:
     """Put the changes that each service may get now into its ``ready``, and hold all others."""
     others = {rollout.service.id: rollout for rollout in rollouts}
     failing = _new_failures(rollouts)
+    unjudged = _stopped_without_verdict(rollouts, context)
     unapproved = _count_unapproved(rollouts, context)
     for rollout in rollouts:
         if rollout.status.phase == Phase.UNKNOWN:
@@ -42,6 +44,7 @@ def admit(rollouts: Sequence[ServiceRollout], requested: frozenset[str], context
             others=others,
             requested=requested,
             failing=failing,
+            unjudged=unjudged,
             unapproved=unapproved,
         )
         _apply_rules(case)
@@ -55,6 +58,20 @@ def _new_failures(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
             if note.reason == Reason.ROLL_FAILED:
                 failing[note.secret_id] = rollout.service.name
     return failing
+
+
+def _stopped_without_verdict(
+    rollouts: Sequence[ServiceRollout], context: Context
+) -> dict[str, str]:
+    """Return ``Case.unjudged``. With `start-first`, Swarm's rollback may end within one read."""
+    unjudged = {}
+    for rollout in rollouts:
+        service = rollout.service
+        if service.torn and service.update in ROLLED_BACK | PAUSED:
+            for version in context.swarm.rolling_to(context.instance, service.id):
+                if not version.is_quarantined_for(service.id):
+                    unjudged[version.id] = service.name
+    return unjudged
 
 
 def _due_changes(rollout: ServiceRollout) -> list[Binding]:

@@ -23,6 +23,8 @@ class Case:
         others: All services, by id.
         requested: Names of the secrets for which this cycle carries out an operator's request.
         failing: For each version that was just found to fail, by id, the name of that service.
+        unjudged: The same for each version whose update has stopped, if an inconsistent read of
+            that service leaves the verdict to the next cycle.
         unapproved: How many services wait for rollouts that count towards ``max_services``.
     """
 
@@ -32,6 +34,7 @@ class Case:
     others: Mapping[str, ServiceRollout]
     requested: frozenset[str]
     failing: Mapping[str, str]
+    unjudged: Mapping[str, str]
     unapproved: int
 
 

@@ -187,6 +187,15 @@ def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> 
     return None
 
 
+def _verdict_due_elsewhere(case: Case, binding: Binding) -> Hold | None:
+    version = binding.candidate
+    if version is None or version.id not in case.unjudged:
+        return None
+    other = case.unjudged[version.id]
+    message = f"waits while the bridge checks whether {version.docker_name} has failed on {other}"
+    return binding.held(Reason.LOOKING_AGAIN, message, waits=True)
+
+
 def _suspected_elsewhere(case: Case, binding: Binding) -> Hold | None:
     """Hold a suspect until the service that failed on it has tried it alone."""
     version = binding.candidate
@@ -431,4 +440,5 @@ GATES = (
     _drift_held,
     _damped,
     _fails_on_both,
+    _verdict_due_elsewhere,  # last, so that it hides no hold that lasts
 )

@@ -159,3 +159,12 @@ def test_a_hand_made_secret_stays_beside_the_file_that_the_service_has():
     world = world_of(document(2), [*versions("db", GOOD, {}), foreign("db_v7")], [api])
     record = RollRecord.read(written(plan_of(DESIRED, world), "db_v2")[RECORD])
     assert record.before_ids == {"id-db_v1"}
+
+
+@pytest.mark.parametrize("torn", [False, True])
+@pytest.mark.parametrize("state", [UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED])
+def test_a_version_that_swarm_has_rolled_back_reaches_no_further_service(state, torn):
+    api = service_of("api", "db_v1", update=state, update_started=NOW - 9, torn=torn)
+    secrets = versions("db", GOOD, rolled("db_v1"))
+    world = world_of(document(2), secrets, [api, service_of("web", "db_v1")])
+    assert sent(plan_of(desired_of("api", "web"), world)) == []
