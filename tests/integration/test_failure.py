@@ -206,7 +206,8 @@ def test_tasks_that_die_during_the_bake_are_rolled_back(lab: Lab) -> None:
     lab.settings(rollout={"bake": "12s"})
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.cli("sync", code=5)
-    assert "did not stay up" in lab.status(code=5)["pw"]["message"]
+    assert "a task exited with code" in lab.status(code=5)["pw"]["message"]
+    assert "did not stay up" in lab.cli("status", lab.name("pw"), code=5)  # in its mark
     eventually(lambda: lab.swarm.read(lab.name("api"), "pw") == [good])
 
 

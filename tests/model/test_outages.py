@@ -115,4 +115,4 @@ def test_wait_calls_a_version_failed_only_once_the_former_one_works(action, ever
         if verdict.result in (Result.FAILED, Result.HELD):
             break
     assert verdict.result == (Result.FAILED if is_bad else Result.HELD), verdict
-    assert ("may be innocent" in str(verdict)) != is_bad, verdict
+    assert ("may lie elsewhere" in str(verdict)) != is_bad, verdict

@@ -53,7 +53,7 @@ def steps_for_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the way back from a release that may have taken a service down before the update."""
     if was_up_at(version, rollout.service.id) or rollout.has_stayed_up:
         return ()
-    when = "a release has broken the service; a service rollback now leads to the broken one again"
+    when = "a release has broken the service (Swarm's own rollback no longer leads there)"
     return (Step("deploy the former release", when=when),)
 
 
@@ -102,7 +102,7 @@ def hold_tries(rollout: ServiceRollout) -> Iterator[Hold]:
         if binding.wanted and not is_due:
             steps = steps_without_verdict(rollout, binding.wanted)
             until = _next_try_at(rollout, binding)
-            message = f"it has failed on both versions, so {outlook(rollout, binding)}"
+            message = f"it has failed on both versions. {outlook(rollout, binding)}"
             yield binding.held(Reason.TRIED_ALONE, message, until=until, steps=steps)
 
 
@@ -200,8 +200,8 @@ def outlook(rollout: ServiceRollout, binding: Binding) -> str:
     elif at:
         when = f"at {timestamp(at)}"
     elif rollout.status.lacks_tasks:
-        when += ", so it needs `retry` if the former value is revoked"
-    return f"{wanted} may be innocent, and is tried again {when}"
+        when += ". If the former value is revoked, they cannot, so use `retry`"
+    return f"The cause may lie elsewhere, so {wanted} is tried again {when}"
 
 
 def swarm_undid_rollback(binding: Binding) -> bool:
@@ -242,8 +242,8 @@ def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     if rollout.status.lacks_tasks and now >= rollout.overdue_at:
         return None
     message = (
-        f"{current.docker_name} may be innocent, so it is rolled back to {wanted.docker_name}"
-        " only if another task fails"
+        f"the cause may lie elsewhere, so {current.docker_name} is rolled back to"
+        f" {wanted.docker_name} only if another task fails"
     )
     return binding.held(Reason.TRIED_ALONE, message, waits=True)
 

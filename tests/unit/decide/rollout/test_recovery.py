@@ -81,7 +81,7 @@ def test_status_says_when_the_next_try_comes_and_retry_starts_it_outside_a_windo
         code, condition = scene.status()
         actions = [step.action for step in next_steps(condition)]
         assert code
-        assert "may be innocent" in condition.message
+        assert "may lie elsewhere" in condition.message
         assert "tried again at 20" in condition.message
         assert Command("retry") in actions
         assert Write() not in actions
