@@ -91,9 +91,9 @@ def check_swarm(
         yield Finding(
             Level.NOTE,
             "docker",
-            "the managers keep the key to all Docker secrets unprotected on their disks;"
-            " `docker swarm update --autolock=true` locks it, and each restart of a manager then"
-            " needs `docker swarm unlock`",
+            "the managers keep the key to all Docker secrets unprotected on their disks. To lock"
+            " it, run `docker swarm update --autolock=true`. Each restart of a manager then needs"
+            " `docker swarm unlock`",
         )
     vault = vault_view or infer_vault(desired, view, now)
     resolved = resolve(desired, World(vault, view))

@@ -69,7 +69,7 @@ def advice(
             has_room=has_room,
             on_host_network=on_host_network,
         )
-        yield f"not zero-downtime: {downtime}"
+        yield f"a rotation interrupts it, because {downtime}"
     if looked:
         yield from _health_advice(
             spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first
@@ -77,12 +77,12 @@ def advice(
     yield from _slow_health_advice(spec["TaskTemplate"].get("ContainerSpec") or {}, image, timeout)
     if update.get("FailureAction", "pause") == "pause":
         yield (
-            "while no bridge runs, a rollout that fails stays paused half-way, on both versions;"
-            " with `update_config: {failure_action: rollback}` Swarm rolls back by itself"
+            "while no bridge runs, a rollout that fails stays paused half-way. Set"
+            " `update_config: {failure_action: rollback}`, so that Swarm rolls it back"
         )
     elif update.get("FailureAction") == "continue":
         yield (
-            "a rollout that fails may reach the last task before the bridge stops it; with"
+            "a rollout that fails may reach the last task before the bridge stops it. With"
             " `update_config: {failure_action: rollback}` Swarm stops and rolls back by itself"
         )
 
@@ -136,30 +136,30 @@ def _downtime_advice(
     """Return why no task runs for a while, with a remedy that cannot harm the service's data."""
     if tasks > 1:
         return (
-            f"with `parallelism: {parallelism}` all {tasks} tasks stop at once; set"
+            f"with `parallelism: {parallelism}` all {tasks} tasks stop at once. Set"
             " `update_config: {parallelism: 1}`"
         )
     why = "its one task stops before the next one starts"
     if paths := _data_paths(spec, image):
         text = (
-            f"{why}; keep it that way, since it can write to {', '.join(paths)}, and choose the"
+            f"{why}. Keep it that way, since it can write to {', '.join(paths)}, and choose the"
             " time with `rollout.windows`"
         )
         return f"{text}. But {second_restart(aliases)}" if aliases else text
     if not has_room:
         return (
             f"{why}, and its host-mode port or `max_replicas_per_node` leaves no node for a second"
-            " one; choose the time with `rollout.windows`, or add a node and check again"
+            " one. Choose the time with `rollout.windows`, or add a node and check again"
         )
     if on_host_network:
         # Swarm does not know the ports of such a task, so it would start a second one beside it.
         return (
-            f"{why}, and on the host's network two tasks of a node cannot listen on one port;"
-            " choose the time with `rollout.windows`, or, as a replicated service with a spare"
+            f"{why}, and on the host's network two tasks of a node cannot listen on one port."
+            " Choose the time with `rollout.windows`, or, as a replicated service with a spare"
             " node, give it `max_replicas_per_node: 1` and `update_config: {order: start-first}`"
         )
     replica = "a second replica or " if parallelism == 1 and "Replicated" in spec["Mode"] else ""
-    return f"{why}; give it {replica}`update_config: {{order: start-first}}`"
+    return f"{why}. Give it {replica}`update_config: {{order: start-first}}`"
 
 
 def second_restart(aliases: Sequence[str]) -> str:
@@ -242,10 +242,8 @@ def _slow_health_advice(container: Json, image: Json | None, timeout: float) -> 
 def _health_advice(container: Json, image: Json | None, start_first: bool) -> Iterator[str]:
     if health_check_of(container, image):
         return
-    where = "its spec has none, and its image is not on this node" if image is None else "none"
+    where = " in its spec (its image is not on this node)" if image is None else ""
     consequence = "the old task is stopped as soon as the new process has started, ready or not"
     if not start_first:
-        consequence = (
-            "the next task is stopped as soon as this one's process has started, ready or not"
-        )
-    yield f"no health check ({where}): {consequence}; give it a `healthcheck`"
+        consequence = "the next task is stopped as soon as a new process has started, ready or not"
+    yield f"it has no health check{where}, so {consequence}. Give it a `healthcheck`"

@@ -191,7 +191,7 @@ def test_risky_update_settings_are_reported(lab: Lab) -> None:
     findings = _findings(lab)
     assert "good" not in findings
     (one,), (unchecked,), (stuck,) = findings["one"], findings["ill"], findings["stuck"]
-    assert "not zero-downtime" in one
+    assert "a rotation interrupts it" in one
     assert "start-first" in one
     assert "no health check" in unchecked
     assert "stays paused" in stuck

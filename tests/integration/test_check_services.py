@@ -169,5 +169,5 @@ def test_on_the_hosts_network_a_second_task_is_advised_only_on_another_node(lab)
     warnings = _warnings(lab)
     assert "host's network" in warnings["host"]
     assert "`max_replicas_per_node: 1`" in warnings["host"]
-    assert "give it a second replica" not in warnings["host"]
-    assert "give it a second replica" in warnings["own"]
+    assert "Give it a second replica" not in warnings["host"]
+    assert "Give it a second replica" in warnings["own"]

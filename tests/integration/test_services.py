@@ -73,7 +73,9 @@ def test_tasks_that_fail_again_and_again_are_reported_though_all_run(lab: Lab) -
     _fail_once(lab, lab.name("api"))
     (service,) = lab.status(code=3)["db"]["services"]
     assert (service["reason"], service["tasks_ready"]) == (Reason.SERVICE_UNHEALTHY, 1)
-    assert service["message"].startswith("its tasks fail again and again; a task exited with code")
+    assert service["message"].startswith(
+        "its tasks fail again and again, and a task exited with code"
+    )
 
 
 def _fail_once(lab: Lab, service: str) -> None:

@@ -39,13 +39,13 @@ def _bridge(*words: str) -> Shell:
 
 _LOGS = Shell(("docker", "service", "logs", SERVICE), only_shows=True)
 _TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=True)
-_SEE_TASKS = Step("see why", _TASKS)
+_SEE_TASKS = Step("read the tasks' errors", _TASKS)
 _CORRECT = Step("write a corrected value", Write(corrects=True))
 _NEW_VERSION = Step("write a new version", Write())
 _NEW_LEASE = Step("write another version", Write(), needs=Trait.PIPELINE)
 _TEMPLATE = Step("correct the template", needs=Trait.ISSUED)
 _JSON = Step("change the format", Setting("format", "json"))
-RETRY = Step("retry", Command("retry"), when="the cause lay elsewhere and is over")
+RETRY = Step("retry", Command("retry"), when="the value is right and the cause is fixed")
 _RENDER = Step(
     "deploy with the names that this prints",
     _bridge("render", "STACK_FILE"),
@@ -79,11 +79,15 @@ def return_by_name(docker_name: str) -> Step:
 
 _OF_WRITERS: Mapping[Reason, Steps] = {
     Reason.ROLL_FAILED: (
-        Step("see why", _LOGS, page="how-to/runbook.md#a-service-failed-on-a-new-version"),
-        replace(_CORRECT, when="the service's log blames the value", then=True),
+        Step(
+            "read the service's log",
+            _LOGS,
+            page="how-to/runbook.md#a-service-failed-on-a-new-version",
+        ),
+        replace(_CORRECT, when="the service rejects the value", then=True),
         _anybody(
             "correct the role in Vault",
-            when="the message quotes Vault's backend",
+            when="its credentials are at fault",
             needs=Trait.ISSUED,
         ),
         ROTATE,
@@ -330,7 +334,7 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
     Reason.RELEASE_ROLLED_BACK: (
         *CURRENT_NAMES,
         Step("deploy the release again", then=True),
-        Step("see why", _LOGS, when="it fails again", then=True),
+        Step("read the service's log", _LOGS, when="it fails again", then=True),
     ),
     Reason.ALIAS_OUTDATED: (
         Step("let the service that the message names finish its update, or lift its hold"),
@@ -418,8 +422,12 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.NOT_OWNED: (Step("take it out of the service, or configure another `target`"),),
     Reason.CONTENT_DIFFERS: (Step("find out who created it"), replace(_NEW_VERSION, then=True)),
     Reason.TARGET_TAKEN: (
-        Step("see how to adopt the other one", _bridge("check"), when="it is a hand-made version"),
-        Step("give one of them another `target`, or configure the `target` that you mean"),
+        Step(
+            "get the steps to adopt the Docker secret that has this file now",
+            _bridge("check"),
+            when="it is a hand-made version",
+        ),
+        Step("give one of the two secrets another `target`, or set the `target` that you mean"),
         UNLIST_REPLACED,
     ),
     Reason.FIELDS_SHARED: (

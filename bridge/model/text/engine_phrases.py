@@ -43,6 +43,8 @@ _SENTENCES = tuple(
         (r"; the service was unhealthy before", ". The service was already unhealthy"),
         (r"; the (service fails on [^;:]+ too)", r". The \1"),
         (rf"a task did not stay up on it; (?={_TASK_ERROR})", ""),
+        (rf"(the service back|stopped the update); (?={_TASK_ERROR})", r"\1 after "),
+        (rf"yet to stop; (?={_TASK_ERROR})", "yet to stop. Meanwhile, "),
         (rf"; (?={_TASK_ERROR})", ", and "),
     )
 )

@@ -33,6 +33,7 @@ from bridge.report.page.view import (
 )
 from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
+from bridge.report.status.table import still_needed_lines
 
 _LOW = 0.2
 """Remaining share of a lease below which it is marked as low. Renewal is due long before."""
@@ -152,6 +153,7 @@ def details_of(condition: Condition, scene: Scene) -> Details:
         source=str(source) if source else "",
         link=link_to(scene.ui_address, source) if source else "",
         aliases=alias_lines(name, scene.world.swarm, scene.desired.instance),
+        still_needed=next(still_needed_lines([condition]), None),
     )
 
 

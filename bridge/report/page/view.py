@@ -210,6 +210,7 @@ class Details:
         leased: Whether its versions are credentials that expire.
         source: Its path or role in Vault.
         link: Its page in Vault's own user interface; empty if that is not configured.
+        still_needed: The warning against revoking a former value.
     """
 
     remedy: str
@@ -222,6 +223,7 @@ class Details:
     source: str
     link: str
     aliases: tuple[AliasLine, ...] = ()
+    still_needed: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -20,7 +20,14 @@ from bridge.model.vault.view import NOT_ASKED
 from bridge.report.status.aliases import alias_lines, next_deploy_restarts
 from bridge.report.status.marks import marks_of
 from bridge.report.status.messages import detail_lines
-from bridge.report.status.table import age, lease_words, state_of, tasks_of, unchecked_lines
+from bridge.report.status.table import (
+    age,
+    lease_words,
+    state_of,
+    still_needed_lines,
+    tasks_of,
+    unchecked_lines,
+)
 from bridge.report.terminal.rows import OF_STATE, few, print_table, print_words
 
 _NAMED_IN = {
@@ -73,7 +80,7 @@ def print_one(
     versions = swarm.mirrors_of(instance, condition.name)
     console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
     details = list(detail_lines(condition, holds))
-    for line in (*details, *unchecked_lines([condition])):
+    for line in (*details, *unchecked_lines([condition]), *still_needed_lines([condition])):
         print_words(line, console)
     print_words("", console)
     spare = "MIRRORED", "USED BY", "MADE IN VAULT"

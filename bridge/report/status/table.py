@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
+from itertools import dropwhile
 from typing import Any
 
 from rich.console import Console
@@ -181,19 +182,22 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
 
 def still_needed_lines(conditions: Iterable[Condition]) -> Iterator[str]:
     """Yield a warning against revoking the former values of rotations that are not finished."""
-    names = []
-    for condition in conditions:
-        if condition.state == State.SYNCED or condition.running_version is None:
-            continue
-        if condition.leases or condition.lost:
-            continue  # the bridge revokes these itself
-        newest = condition.vault_version or max(condition.versions, default=None)
-        kept = condition.version_names or map(VersionName, condition.versions)
-        former = (name for name in kept if name.number not in (newest, *condition.unused))
-        names += [_full_name(condition, name) for name in former]
-    if names:
+    if names := [_full_name(c, name) for c in conditions for name in _still_needed(c)]:
         pronoun = "them" if names[1:] else "it"
         yield f"Do not revoke {few(names)} yet. Services may still need {pronoun}."
+
+
+def _still_needed(condition: Condition) -> list[VersionName]:
+    if condition.state == State.SYNCED or not condition.services:
+        return []
+    if condition.leases or condition.lost:
+        return []  # the bridge revokes these itself
+    newest = condition.vault_version or max(condition.versions, default=None)
+    kept = condition.version_names or map(VersionName, condition.versions)
+    former = [name for name in kept if name.number not in (newest, *condition.unused)]
+    in_use = {condition.running_version, *(service.version for service in condition.services)}
+    # Once all services have the newest version, any former one may be their rollback target.
+    return list(dropwhile(lambda name: name.number not in in_use, former)) or former
 
 
 def _unused_text(condition: Condition) -> str:

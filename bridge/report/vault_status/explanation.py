@@ -11,7 +11,6 @@ from bridge.model.reasons import State
 from bridge.model.text.engine_phrases import in_plain_words
 
 ASK = "ask the swarm's operators to"
-OPERATORS = "for the swarm's operators"
 
 _OLDER_FAILURE = re.compile(
     r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. (?:It|The service) is back on \S+\.",

@@ -11,7 +11,7 @@ from bridge.model.versions.version_name import VersionName
 from bridge.report.terminal.rows import few
 from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
-from bridge.report.vault_status.explanation import OPERATORS
+from bridge.report.vault_status.explanation import ASK
 from bridge.report.vault_status.explanation import (
     explained as explained,  # noqa: PLC0414 - released here
 )
@@ -179,7 +179,7 @@ def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> Secre
 
 def _for_operators(obstacles: Sequence[Obstacle]) -> str:
     steps = [obstacle.step for obstacle in obstacles if obstacle.step]
-    return f"{OPERATORS}: {'; '.join(steps)}" if steps else ""
+    return f"{ASK} {'. Also '.join(steps)}" if steps else ""
 
 
 def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:

@@ -38,7 +38,7 @@ MOST_ON_HEALTHY = 3
 """Tries of one version that may stop healthy tasks, besides its rollout."""
 
 WITHOUT_VERDICT: Steps = (
-    Step("start the next try now", Command("retry"), when="the cause is over"),
+    Step("start the next try now", Command("retry"), when="you have found and fixed the cause"),
     Step("wait for that try", Wait()),
     *USUAL_STEPS[Reason.SERVICE_UNHEALTHY][:2],
 )

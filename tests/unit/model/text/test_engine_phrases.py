@@ -34,8 +34,8 @@ UNHEALTHY = "task: non-zero exit (137): dockerexec: unhealthy container"
         (
             f"{BACK}; {EXIT}; the service fails on db_v1 too; a task reported: {UNHEALTHY}",
             (
-                "a task exited with code 3. The service fails on db_v1 too, and its health check failed"
-                " (exit 137)"
+                "a task exited with code 3. The service fails on db_v1 too, and its health check"
+                " failed (exit 137)"
             ),
         ),
         ("adoption restarts no task, so pay keeps key_v2", "pay still uses key_v2"),

@@ -122,7 +122,7 @@ def test_failed_roll_notifies_at_once_and_not_again_during_rollback() -> None:
     (message,) = watched.after(1, failed("db"))
     assert titles([message]) == ["Roll failed: db (RollFailed)"]
     assert message.body.startswith("db on api: db_v2 failed\n")
-    assert "\nTo do: see why: `docker service logs api`" in message.body
+    assert "\nTo do: read the service's log: `docker service logs api`" in message.body
     rolling_back = replace(FINE, conditions=(condition(state=State.ROLLING),))
     service = ServiceCondition(
         name="api", version=2, state=State.ROLLING, reason=Reason.GOING_BACK, message=""
