@@ -45,15 +45,19 @@ def _doubt_ends_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     is_labelled = version.unconfirmed and service.name in version.unconfirmed.services
     if not (runs or is_labelled):
         return 0.0
-    running = (task for task in rollout.observed.tasks if task.running and not task.lost)
-    starts = [task.seen for task in running if version.id in task.secret_ids]
     longest = max((run.seconds for run in runs), default=0.0)
-    outlasted_at = min(starts, default=inf) + max(LATELY, 2 * longest)
+    outlasted_at = _up_since(rollout, version) + max(LATELY, 2 * longest)
     if is_labelled or not version.good:
         return outlasted_at
     # Old exits stay in the history, and must not bring a settled doubt back with each deploy.
     last_exit = max(run.task.seen for run in runs)
     return min(outlasted_at, last_exit + service.restart_delay + LATELY)
+
+
+def _up_since(rollout: ServiceRollout, version: SecretVersion) -> float:
+    """Return the start of the oldest task that runs a version; infinity without one."""
+    running = (task for task in rollout.observed.tasks if task.running and not task.lost)
+    return min((task.seen for task in running if version.id in task.secret_ids), default=inf)
 
 
 def withhold_confirmation(target: Target, rollouts: Sequence[ServiceRollout]) -> Decision:

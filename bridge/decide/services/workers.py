@@ -314,8 +314,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
-    may_be_a_server = not (recorded or _exits_mean_nothing(service, context))
-    if may_be_a_server and _is_a_failing_server(history, context.swarm, up_for):
+    if not recorded and _is_a_failing_server(history, context, up_for):
         return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
@@ -335,13 +334,13 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     return 0.0
 
 
-def _is_a_failing_server(history: TaskHistory, swarm: SwarmView, up_for: float) -> bool:
+def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) -> bool:
     """Return whether a service stayed up before, and has runs only through some failure."""
     service = history.service
     longest, repeated = _longest_and_repeated(history)
-    if service.declared is not None or not longest:
+    if service.declared is not None or not longest or _exits_mean_nothing(service, context):
         return False
-    uptime = _stored_uptime(service, swarm)
+    uptime = _stored_uptime(service, context.swarm)
     clearly_longer = max(_SHORTEST_UPTIME, _CLEARLY_LONGER * repeated + LONGEST_RESTART)
     if service.serves:
         return max(uptime, longest, up_for) > clearly_longer
