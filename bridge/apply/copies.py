@@ -1,6 +1,10 @@
 """Writes the copies of versions' labels, and lets actions treat a removed version like any other.
 
 ``model/stored/copies.py`` says what the copies are for.
+
+The leader updates the copies before it carries out a plan, so a generation is copied before any
+service gets it. It does so again after issuing one or setting a version aside. Only a crash just
+before that, followed by a clean-up, loses such a record.
 """
 
 from __future__ import annotations

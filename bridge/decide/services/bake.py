@@ -3,6 +3,12 @@
 The *bake* is ``rollout.bake``. All tasks must stay up for it, and the service's other secrets wait
 for nothing more. The *proof* is one task's life: for as long as the health check needs to fail, or
 a worker's whole run. Lives never add up. Until then the rollout stays open.
+
+The bake begins when all tasks are up, so it overlaps Swarm's ``monitor``. It never ends before
+Swarm has finished the update. The proof counts from a task's start, and from the latest failure. A
+leader dates the starts that it sees by its own clock; a new one has to trust the swarm's.
+``verify`` runs after both, when the application has warmed up. Its result counts only for the tasks
+that were running then.
 """
 
 from __future__ import annotations

@@ -6,6 +6,10 @@ A task can fail to start in three ways:
 - A node cannot prepare it, as when its image or a mount's source is missing. It is ``rejected``.
 - Its process cannot be started, as when its port is taken, its command is missing, or a file field
   of the secret is wrong. It is ``failed``, and the error begins ``starting container failed``.
+
+The bridge rolls back even while old tasks still run. Otherwise a newer version would queue a second
+task in the same slot. And if the operator switched to ``stop-first``, Swarm would stop the running
+task and leave the new one pending.
 """
 
 from __future__ import annotations

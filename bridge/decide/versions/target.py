@@ -6,6 +6,12 @@ the swarm says which are mirrored.
 If Vault does not answer, or its answer is unusable, the newest mirrored version stays the target:
 something missing in Vault causes no rollout (I9). If that version was deleted in Vault, it is
 withheld from services that do not have it (I15).
+
+A restore of Vault can lower the number. Suppose that the swarm has v7, and Vault is restored to v5.
+Services stay on v7 (I9). The next write creates a new v6. It counts as the newest version, because
+it was both created and mirrored after v7, and v7 is set aside. Going by numbers alone would ignore
+this write, which may be an urgent rotation. Going by Vault's times alone would fail when the clocks
+of its nodes differ.
 """
 
 from __future__ import annotations

@@ -4,6 +4,15 @@ Usually the two are equal. But a version with several files has several Docker s
 is a copy of one. With ``rollout.on_unchanged: skip``, an earlier version's Docker secret stands in
 for a later version with equal content; so does the remaining file of a destroyed version. After
 this step, no rule needs to handle these cases.
+
+Each file of a version is a Docker secret. That of the first file is created last, and its labels
+name the others by id. The version exists only from that moment, so files from two attempts are
+never mixed. One write to its labels changes the verdict on all files. Files that no version names
+are removed.
+
+A service that keeps the earlier Docker secret counts as having the new version. That ends if the
+new version is set aside. The comparison is stored when the version is created, so changing
+``on_unchanged`` later restarts nothing.
 """
 
 from __future__ import annotations

@@ -12,6 +12,9 @@ lost with its machine if
    lost a task that had been up for long on other secrets.
 
 Each sign excuses only the tasks of one moment, so a crash loop outlasts it.
+
+A reboot that leaves no sign counts as one crash. That takes a node without any other task, which is
+back before Swarm marks it as down.
 """
 
 from __future__ import annotations

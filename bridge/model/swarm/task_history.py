@@ -2,6 +2,12 @@
 
 Each ended task has one outcome. The questions differ in the outcomes that they count: only a crash
 is evidence against a version, but any failure is a reason not to report success.
+
+Between two crashes a service looks healthy, so two failures in one slot within ten minutes count as
+a loop. Swarm keeps few tasks, so a young task without a predecessor may hide one, unless an update
+or a new replica count explains it. The bridge does not read Swarm's task history limit for this,
+because the guard hides it. Reporting a loop, delaying success and blaming a version need different
+evidence, so each has its own predicate.
 """
 
 from __future__ import annotations

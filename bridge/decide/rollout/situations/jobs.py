@@ -1,4 +1,10 @@
-"""Decides when a job may be updated. An update runs it again, unless it is scaled to 0."""
+"""Decides when a job may be updated. An update runs it again, unless it is scaled to 0.
+
+Scaling stops a service, so it needs two facts: that the service is a job, and that something will
+raise its count again. Only the spec or the user can say the first, since a server that the engine
+stops as unhealthy may exit with 0 too. The update is not repeated if anybody has written the job
+since it was found finished, because any write may have started a run.
+"""
 
 from __future__ import annotations
 
