@@ -118,7 +118,7 @@ def _rotate_static_roles(reader: Reader, clean: Postgres) -> None:
     for expected in (
         "billing_b: Vault rotates it each 365d by itself",
         "+ billing_db_v1",
-        "billing_db v1: static role billing_a; user billing_a; Vault rotates it in 364d",
+        "billing_db v1: static role billing_a, user billing_a, Vault rotates it in 364d",
     ):
         assert expected in output
     former = reader.credential()
@@ -131,7 +131,7 @@ def _rotate_static_roles(reader: Reader, clean: Postgres) -> None:
         with pytest.raises(psycopg.OperationalError):
             connection.execute("select 1")
     output = reader.follow("vault-bridge status billing_db")
-    assert "billing_db v2: static role billing_b; user billing_b" in output
+    assert "billing_db v2: static role billing_b, user billing_b" in output
     assert not reader.can_login(former)
     assert reader.credential()[0] == "billing_b"
     assert reader.can_login(reader.credential())
