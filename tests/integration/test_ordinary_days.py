@@ -9,6 +9,7 @@ import pytest
 from bridge.errors import Exit
 from tests.support.as_a_user import tasks_in_state, use_defaults, wait
 from tests.support.deploy_loop import Deployer
+from tests.support.granted import labels_of
 from tests.support.images import docker
 from tests.support.processes import eventually
 from tests.support.scrapes import Scrapes
@@ -174,6 +175,33 @@ def test_short_lives_between_deploys_do_not_add_up(lab):
         wait(lab, "--until", "unused", code=Exit.ROLL_FAILED)
         shop.await_value(shop.first["key"], 120)
     assert not shop.bridge.lines("unused")
+
+
+def test_a_wrong_value_between_deploys_alarms_although_no_task_fails(lab):
+    shop = Shop(
+        lab, api=service(STAYS, probe=LOGIN, interval="5s", timeout="5s", start_period="1h")
+    )
+
+    def stored_states():
+        labels = (item for each in labels_of(lab, "key").values() for item in each.items())
+        return {text.split()[1] for label, text in labels if label.startswith("no_task.")}
+
+    lab.vault.write(lab.mount, "key", password="poison")
+    eventually(lambda: stored_states() == {"starting"}, 60)
+    shop.refuse(shop.first["key"])  # a deploy brings that value back
+    with shop.stack.every(20):
+        eventually(shop.pages, 120)
+        eventually(lambda: "down" in stored_states())
+        shop.bridge.stop()
+        shop.bridge = lab.start()
+        for _ in range(4):
+            time.sleep(15)
+            eventually(shop.pages, 30)
+            lab.cli("status", code=Exit.HELD)
+    for state in ("running", "failed", "complete"):
+        assert not tasks_in_state(lab, "shop_api", state)
+    shop.await_value(lab.rotate("key"), 300)
+    eventually(lambda: not (shop.pages() or stored_states()), 120)
 
 
 def test_a_slow_starter_gets_its_time_between_deploys(lab):
