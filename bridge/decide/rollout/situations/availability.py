@@ -36,13 +36,16 @@ _Labels = list[tuple[SecretVersion, str]]
 
 
 def follow_gap(rollout: ServiceRollout) -> tuple[float | None, list[Annotate]]:
-    """Return since when a service is down, if it is and no task runs, and the labels to write."""
+    """Return since when a service is down, unless a task is back, and the labels to write."""
     stored = labels_of_service(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
         return None, []
     running = [task.seen for task in rollout.observed.tasks if task.running and not task.lost]
     gap = _advanced(rollout, _stored_gap(rollout, stored), min(running, default=None))
-    down_since = gap.since if gap and gap.is_down and not running else None
+    # During a repair, an old task may only be between two crashes.
+    is_repair = any(change.record.unhealthy for change in rollout.status.changes)
+    is_back = bool(rollout.observed.progress.good if is_repair else running)
+    down_since = gap.since if gap and gap.is_down and not is_back else None
     return down_since, list(_marks(rollout, gap, stored))
 
 
