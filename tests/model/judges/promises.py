@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from bridge.model.reasons import State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import moment
-from bridge.model.versions.labels import GOOD, ROLL, TROUBLE, WAS_UP, WOKEN
+from bridge.model.versions.labels import GOOD, NO_TASK, ROLL, TROUBLE, WAS_UP, WOKEN
 from bridge.model.versions.names import state_config_name
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.runs import step
@@ -277,7 +277,7 @@ class Promises(CrashLoops):
         assert self.secret_labels() <= labels
         # An outage is over only when a task has outlived its health check, which may take minutes.
         for name, label, _ in labels - self.secret_labels():
-            assert label.startswith(WAS_UP), (name, label)
+            assert label.startswith((WAS_UP, NO_TASK)), (name, label)
             if f"label {name}" in written:  # one write may remove several
                 written.remove(f"label {name}")
         dropped = state.keys() - self.state_labels().keys()
