@@ -124,16 +124,18 @@ def _prepare_edited(
     engine: Engine, launcher: Launcher, config: str, command: str, *, login: bool
 ) -> None:
     from bridge.sidecar.deployment import Deployment, install_secrets
+    from bridge.sidecar.edits import awaits_adoption
     from bridge.sidecar.stand_in import join_networks
 
     deployment = Deployment(engine, launcher, config)
+    entries = deployment.configuration.desired.secrets
     if login:
         join_networks(engine, launcher, deployment.stack.networking)
-    # A deploy before `adopt` would roll the services, so that command must not advise one.
+    # A deploy before `adopt` would roll the services, so no step up to it may advise one.
     if command != "adopt":
         if staleness := deployment.staleness():
             say(f"Note: {staleness}.", err=True)
-        else:
+        elif command != "policy" or not awaits_adoption(engine, entries):
             _note_edit(engine, launcher, Path(config))
     if login:
         install_secrets(deployment.read_secrets())

@@ -6,9 +6,13 @@ Every command of the launcher asks, so this validates nothing: an unfinished edi
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 from bridge.errors import ConfigError
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.names import names_by_hand
 from bridge.runtime.text_files import read_bytes
 from bridge.sidecar.deployment import CONFIG, config_content
 from bridge.sidecar.engine import Engine
@@ -33,11 +37,17 @@ def undeployed_edit(engine: Engine, launcher: Launcher, config: Path) -> str | N
     edited = Origin("other than the deployed files", launcher.place)
     if deployed and edited.would_undo(deployed, launcher.read_record()):
         return stale_copy_warning(deployed)
-    # A deploy before `adopt` would restart the services of those secrets.
-    return (
-        f"{difference}. `vault-bridge deploy` applies it. If a new entry takes over hand-made"
-        " secrets, run `vault-bridge adopt` first"
-    )
+    return f"{difference}. `vault-bridge deploy` applies it"
+
+
+def awaits_adoption(engine: Engine, entries: Iterable[DesiredSecret]) -> bool:
+    """Return whether a Docker secret that no bridge manages is named after one of the entries."""
+    names = {entry.name for entry in entries}
+    for name, secret in engine.secrets().items():
+        is_managed = any(label.startswith(PREFIX) for label in secret["Spec"].get("Labels") or ())
+        if not is_managed and names.intersection(names_by_hand(name)):
+            return True
+    return False
 
 
 def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.sidecar.deployment import config_content
-from bridge.sidecar.edits import undeployed_edit
+from bridge.sidecar.edits import awaits_adoption, undeployed_edit
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.origin import Origin, digest_of
 
@@ -59,3 +59,14 @@ def test_a_missing_stack_is_noted_only_beside_its_files(launcher):
     assert "`vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
     launcher.config.unlink()
     assert undeployed_edit(engine, launcher, launcher.config) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "labels", "awaits"),
+    [("db_v2", None, True), ("db_v2", {"vault-bridge.secret": "db"}, False), ("key", {}, False)],
+)
+def test_only_an_entrys_hand_made_secret_awaits_adoption(name, labels, awaits):
+    engine, entry = Mock(), Mock()
+    engine.secrets.return_value = {name: {"Spec": {"Labels": labels}}}
+    entry.name = "db"
+    assert awaits_adoption(engine, [entry]) == awaits
