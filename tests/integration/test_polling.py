@@ -84,7 +84,7 @@ def test_check_gives_the_daily_load_and_tries_the_trigger(lab):
 
     _paths(lab, 4)
     lab.settings(poll={})
-    assert "every 2s; at rest 172,800 requests and about 691.2 MB" in finding("poll.interval")
+    assert "every 2s. That makes 172,800 requests and about 691.2 MB" in finding("poll.interval")
     lab.settings(poll={"trigger": {"mount": lab.mount, "path": "trigger"}})
     assert "259,200 requests" in finding("poll.interval")
     lab.settings(poll={"trigger": {"mount": "none", "path": "trigger"}})

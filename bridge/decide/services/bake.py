@@ -75,9 +75,9 @@ def proof_of(
     if run := proving_time(service, unproven, runs, context):
         starts = (task.seen for task in progress.starts.tasks if task.running)
         until = max(up_since, min(starts, default=0.0)) + run
-        note = "no run on it has ended yet"
+        note = "waiting for a run on this version to end"
         if run < inf:
-            note += f": as a worker it is watched until one does, or {timestamp(until)}"
+            note += f", at most until {timestamp(until)}"
         proofs.append(Proof(until, note))
     return max(proofs)
 
