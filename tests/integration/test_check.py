@@ -169,7 +169,7 @@ def test_risky_update_settings_are_reported(lab: Lab) -> None:
     health = {"Test": ["CMD", "true"], "Interval": 1_000_000_000}
     stop_first = {"Order": "stop-first"}
     lab.settings(rollout={})  # the tests' short bake would get a warning of its own
-    lab.service("good", replicas=2, Healthcheck=health, update=stop_first)
+    lab.service("good", replicas=2, Healthcheck=health, update=stop_first | {"Delay": 10**10})
     lab.service("one", replicas=1, Healthcheck=health, update=stop_first)
     lab.service("ill", replicas=1)
     lab.service("stuck", replicas=2, Healthcheck=health, update={"FailureAction": "pause"})
@@ -190,6 +190,11 @@ def test_risky_update_settings_are_reported(lab: Lab) -> None:
     lab.rotate("db")
     findings = _findings(lab)
     assert "good" not in findings
+    for name in ("one", "ill", "stuck", "bare"):
+        note = findings[name].pop()
+        assert note.startswith("note: ")
+        assert "delay: 10s" in note
+        assert ("replicas: 2" in note) == (name != "stuck")
     (one,), (unchecked,), (stuck,) = findings["one"], findings["ill"], findings["stuck"]
     assert "a rotation interrupts it" in one
     assert "start-first" in one

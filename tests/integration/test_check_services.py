@@ -143,7 +143,7 @@ def test_images_without_a_digest_get_one_warning_and_exit_code_0(lab):
     lab.rotate("db")
     (finding,) = (f for f in lab.json("check", code=0)["findings"] if "digest" in f["message"])
     assert finding["level"] == "warning"
-    assert f"image of {lab.name('a')}, {lab.name('b')}:" in finding["message"]
+    assert f"image of {lab.name('a')}, {lab.name('b')}." in finding["message"]
 
 
 def test_no_second_task_is_advised_that_no_node_could_take(lab):
