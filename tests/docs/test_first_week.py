@@ -170,7 +170,8 @@ class Team:
 
     def replace_the_certificate(self):
         self.sh("echo new-cert > tls.crt; echo new-key > tls.key")
-        self.site.follow(PAGE, "Replace the certificate")
+        step = "Replace the certificate"
+        _assert_shows_the_example(self.site.follow(PAGE, step), step)
         assert self.site.file("tls.crt").strip() == "new-cert"
         assert self.site.file("tls.key").strip() == "new-key"
 

@@ -31,7 +31,7 @@ def _start_the_shop(reader):
             name,
             command=["sh", "-c", _APPLICATION],
             secrets=[("db_password", "db_password")],
-            update={"Order": "start-first", "FailureAction": "rollback"},
+            update={"Order": "start-first", "FailureAction": "rollback", "Delay": 2 * 10**9},
             StopSignal="KILL",
         )
         eventually(lambda name=name: len(reader.swarm.tasks(name)) == 2)
