@@ -20,7 +20,7 @@ from tests.docs.hand_rotated import (
     PAGE,
     ROTATE,
 )
-from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps, yaml_blocks
+from tests.docs.pages import blocks, for_a_test, script_of, sections, steps, yaml_blocks
 from tests.docs.printed import assert_shows_the_examples
 from tests.docs.stack_site import DATABASE, LEAVE, site
 from tests.support.processes import eventually
@@ -144,11 +144,8 @@ class Team:
             copy = self.sh(copy, 3).splitlines()[-1]
         _assert_shows_the_example(self.sh(copy), COPY)
 
-        policy, _, adopt = script_of(PAGE, ADOPT).partition("| sh\n")
-        self.done += _LOGIN_STEPS
-        self.sh(f"{policy}| sh")
-        self.done += ["vault-bridge adopt", "`adopt"]
-        _assert_shows_the_example(self.sh(instead(adopt, {" && ": "\n"})), ADOPT)
+        self.done += ["vault-bridge adopt", "`adopt", *_LOGIN_STEPS]
+        _assert_shows_the_example(hand_rotated.adopt(self.site), ADOPT)
         self.settle(3)  # for the forgotten service
         assert self.task_ids() == tasks
 
