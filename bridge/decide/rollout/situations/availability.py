@@ -43,7 +43,7 @@ def follow_gap(rollout: ServiceRollout) -> tuple[float | None, list[Annotate]]:
     running = [task.seen for task in rollout.observed.tasks if task.running and not task.lost]
     gap = _advanced(rollout, _stored_gap(rollout, stored), min(running, default=None))
     # During a repair, an old task may only be between two crashes.
-    is_repair = any(change.record.unhealthy for change in rollout.status.changes)
+    is_repair = any(change.was_unhealthy for change in rollout.status.changes)
     is_back = bool(rollout.observed.progress.good if is_repair else running)
     down_since = gap.since if gap and gap.is_down and not is_back else None
     return down_since, list(_marks(rollout, gap, stored))
