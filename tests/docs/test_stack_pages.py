@@ -55,7 +55,7 @@ def _assert_only_the_shortcuts_are_warned_of(site):
     lines = site.sh("vault-bridge check").splitlines()
     bake, image = (line for line in lines if line.startswith(("warning", "error")))
     assert "its bake takes 1s" in bake
-    assert "no digest pins the image of shop_api:" in image
+    assert "no digest pins the image of shop_api." in image
 
 
 @pytest.mark.acceptance
