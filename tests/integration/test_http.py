@@ -117,6 +117,6 @@ def test_page_and_metrics_show_the_phase_of_each_rollout(lab: Lab) -> None:
         return set(re.findall(series, scrapes.get("/metrics")[1], re.MULTILINE))
 
     eventually(lambda: phases() == {("Idle", api), ("Deferred", batch)})
-    page = scrapes.wait_for("/", 200, "rollout: ")
-    in_one_row = r"</svg>([\w-]+)</th>(?:(?!</tr>).)*rollout: (\w+)"
-    assert re.findall(in_one_row, page, re.DOTALL) == [(batch, "Deferred")]
+    page = scrapes.wait_for("/", 200, "not run yet")
+    in_one_row = r"</svg>([\w-]+)</th>(?:(?!</tr>).)*not run yet"
+    assert re.findall(in_one_row, page, re.DOTALL) == [batch]

@@ -46,5 +46,7 @@ def plain_state(service: ServiceCondition) -> str:
         text = "Rolling back"
     elif service.state == State.ROLLING:
         text = _PROGRESS.get(service.reason, text)
+    if service.phase == Phase.DEFERRED:
+        text += ", not run yet"
     # A program may pass a released class, which has no failure.
     return f"{text}, failing" if getattr(service, "hidden_failure", None) else text
