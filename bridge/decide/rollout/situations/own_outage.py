@@ -38,8 +38,8 @@ def was_up_mark(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
         running = (task for task in rollout.observed.tasks if task.running and task.created)
         start = max((max(0.0, task.seen - task.created) for task in running), default=None)
         return {WAS_UP + service.id: WasUp(rollout.context.now, start).write()}
-    for version, text in labels_of_service(rollout, WAS_UP):
-        if version.secret == binding.name:  # that version may be pruned before the outage ends
+    for version in binding.target.own:  # the labelled one may be pruned before the outage ends
+        if version.read_from and (text := version.read_from.labels.get(WAS_UP + service.id)):
             return {WAS_UP + service.id: text}
     return {}
 
