@@ -127,8 +127,6 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
         return ()
     if any(not (binding.alone or _has_had_its_turn(rollout, binding)) for binding in rollout.ready):
         return ()  # a rollback, or a value that it has not had yet, comes first
-    if rollout.verdict_pending:
-        return ()  # so does the rollback that this verdict brings, or it would undo the try at once
     if rollout.moving and not rollout.status.only_rolls_back:
         return ()
     if not rollout.history.is_between_attempts(now):
