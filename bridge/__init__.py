@@ -7,7 +7,7 @@ from bridge.former_paths import FormerPaths, RetiredNames
 sys.meta_path.append(FormerPaths())
 sys.meta_path.insert(0, RetiredNames())
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 """The one source of the number. The package's metadata and the image's tag are read from here."""
 
 LEAST_ENGINE_API = "1.41"
