@@ -35,7 +35,7 @@ _FEW = [
 ]
 
 
-def _deploy(lab: Lab, cases: list[tuple[str, int, str]], rollout: dict[str, Any]) -> list[str]:
+def _deploy(lab, cases, rollout, command=POISON, **container):
     """Deploy a healthy service on version 1 for each case, and return their names."""
     # Longer than a task needs to start and fail here, even when many start at once.
     lab.settings(rollout={"bake": "4s", "timeout": "15s", **rollout})
@@ -47,9 +47,10 @@ def _deploy(lab: Lab, cases: list[tuple[str, int, str]], rollout: dict[str, Any]
         lab.service(
             name,
             replicas=replicas,
-            command=POISON,
+            command=command,
             secrets=[(lab.name("pw_v1"), "pw")],
             update={"FailureAction": action, "Order": order, "Parallelism": 1},
+            **container,
         )
     for name, (_, replicas, _) in zip(names, cases, strict=True):
         lab.swarm.wait_running(lab.name(name), replicas)
@@ -429,11 +430,17 @@ def test_exit_code_255_on_an_overlay_network_is_a_crash(lab: Lab, action: str) -
 
 
 def test_a_rollback_that_ends_during_a_read_lets_no_typo_spread(lab):
-    first, second = _deploy(lab, [("rollback", 1, "start-first")] * 2, {"max_in_flight": 1})
+    # A rollback that finds no task to replace ends at once. So one task survives the typo, and
+    # the other fails only when both have had time to start.
+    command = ["sh", "-c", f'[ "$SLOT" = 1 ] && {{ {SLEEP}; exit; }}; {LATE_POISON[-1]}']
+    cases = [("rollback", 2, "start-first")] * 2
+    container = {"command": command, "Env": ["SLOT={{.Task.Slot}}"]}
+    rollout = {"max_in_flight": 1, "timeout": "120s"}
+    first, second = _deploy(lab, cases, rollout, **container)
 
     def monitor_for_longer(spec):
-        spec["UpdateConfig"]["Monitor"] = 30 * 10**9
-        spec["RollbackConfig"] = {"Parallelism": 1, "Monitor": 5 * 10**9}
+        spec["UpdateConfig"] |= {"Parallelism": 2, "Monitor": 30 * 10**9}
+        spec["RollbackConfig"] = {"Parallelism": 2, "Monitor": 5 * 10**9}
 
     def state():
         return lab.swarm.service(lab.name(first)).get("UpdateStatus", {}).get("State", "")
