@@ -43,3 +43,9 @@ def test_a_failed_restart_of_a_single_slot_holds_no_new_password():
     row = Row.named(WITH_EXCEPTIONS["a failed restart holds no new password"])
     record = play(row, has_races=False)
     assert_no_breach(unaccepted(record), record)
+
+
+def test_two_versions_that_fail_in_turn_are_also_tried_together():
+    name = "monitor-180s,slow-start,one-probe,pool,revoked,second-key-revoked,deploys,after-100s"
+    record = play(Row.named(f"{name},redeploys"))
+    assert_no_breach(unaccepted(record), record)

@@ -134,7 +134,12 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
         return ()
     # Any of several may be bad, and any of their former values revoked: all, then each alone.
     choices = [repairs, *([binding] for binding in repairs)]
-    return choices[count_of_tries(rollout) % len(choices)]
+    count = count_of_tries(rollout)
+    # A version that has failed in this cycle is one more choice, but only after its rollback.
+    # Without that wait, two versions would take turns for ever, and never be tried together.
+    if rollout.verdict_pending and count % (len(choices) + 1) == 0:
+        return ()
+    return choices[count % len(choices)]
 
 
 def _has_had_its_turn(rollout: ServiceRollout, binding: Binding) -> bool:
