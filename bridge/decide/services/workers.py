@@ -314,6 +314,8 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
+    if up_for > LATELY and _exits_mean_nothing(service, context) and not is_timer(service):
+        return 0.0  # it stays up on this version, so exits on the next one count against that
     if not recorded and _is_a_failing_server(history, context, up_for):
         return 0.0
     if measure:

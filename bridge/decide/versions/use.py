@@ -21,7 +21,8 @@ def needed_values(
     newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView, now: float
 ) -> set[str]:
     """Return the ids of the older versions whose value is in use, or may be needed again."""
-    if failed_lately(newest, swarm, now) or newest.identity in swarm.unconfirmed_identities:
+    is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
+    if is_unconfirmed or failed_lately(newest, swarm, now):
         return {version.id for version in older}  # the newest may yet turn out to be bad
     same = same_content(newest, older)
     needed = {v.id for v in older if v.id in same or _is_in_use(v, newest, swarm)}

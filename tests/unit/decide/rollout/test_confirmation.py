@@ -27,6 +27,7 @@ from bridge.operate.requests import Operator
 from bridge.report.vault_status.documents import SECRETS
 from tests.model.harness.status import Status
 from tests.model.models.leased_model import at_rest
+from tests.support.fakes.cluster import HASTY
 from tests.support.one_service import OneService
 
 
@@ -208,3 +209,27 @@ def test_leased_credentials_are_replaced_and_revoked_as_usual(kind):
 @pytest.mark.parametrize("text", ["", "[]", '{"services": 1}'])
 def test_a_damaged_label_names_no_service(text):
     assert Unconfirmed.read(text) == Unconfirmed()
+
+
+@pytest.mark.parametrize("exits", [1, 3])
+def test_exits_of_last_week_do_not_cost_a_server_its_rollback(exits):
+    day = 86400
+    bench = Exiting()
+    bench.clock.now += 30 * day
+    bench.begins_to_exit(exits=exits)
+    bench.swarm.workers.clear()
+    bench.seconds_pass(16)
+    bench.clock.now += 7 * day
+    bench.seconds_pass(4)
+    assert bench.status()[0] == 0
+    bench.vault.write("db", HASTY)
+    bench.seconds_pass(90)
+    assert (bench.spec, bench.status()[0]) == ("db1", Exit.ROLL_FAILED)
+
+
+def test_removing_the_stack_frees_no_value():
+    bench = Exiting().begins_to_exit()
+    bench.rotate("typo")
+    bench.swarm.remove_service(bench.api)
+    bench.seconds_pass(10)
+    assert Event.UNUSED not in bench.events
