@@ -14,5 +14,6 @@ Say that Vault has a new password, `db_v2`, and that `api` runs on `db_v1`.
 
 Each step adds its results to the service's ``ServiceRollout``, in ``service.py``. ``situations``
 has the facts that several steps need. Afterwards ``upkeep.py`` marks `db_v2` as good once all its
-services have proved it, and prunes the versions that nothing needs.
+services have proved it, and prunes the versions that nothing needs. If only exits with 0 speak for
+`db_v2`, ``confirmation.py`` keeps that success from being reported.
 """

@@ -237,7 +237,7 @@ def _neighbours_to_heed(case: Case, version: SecretVersion) -> list[ServiceRollo
         return others
     down = [other for other in others if recovery.is_down_on_both(version, other)]
     if len(down) == 1:
-        until = moment(was_up_at(version, down[0].service.id) or "") + FOR_ONE_NEIGHBOUR
+        until = (was_up_at(version, down[0].service.id) or 0.0) + FOR_ONE_NEIGHBOUR
         if case.context.now >= until:
             return []
         case.rollout.wake.append(until)

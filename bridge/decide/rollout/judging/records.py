@@ -230,7 +230,7 @@ def close(rollout: ServiceRollout, change: SecretChange) -> None:
         drop |= {aside_label(service.id)}
     if service.id in version.blocks:
         drop |= {BLOCKED + service.id}
-    if was_up_at(version, service.id):
+    if was_up_at(version, service.id) is not None:
         drop |= {WAS_UP + service.id}
     rollout.notes.append(Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop))
 

@@ -51,7 +51,7 @@ def steps_without_verdict(rollout: ServiceRollout, version: SecretVersion) -> St
 
 def steps_for_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the way back from a release that may have taken a service down before the update."""
-    if was_up_at(version, rollout.service.id) or rollout.has_stayed_up:
+    if was_up_at(version, rollout.service.id) is not None or rollout.has_stayed_up:
         return ()
     when = "a release has broken the service (Swarm's own rollback no longer leads there)"
     return (Step("deploy the former release", when=when),)

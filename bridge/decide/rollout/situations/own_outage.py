@@ -23,10 +23,11 @@ from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import WAS_UP
 
 
-def was_up_at(version: SecretVersion, service_id: str) -> str | None:
+def was_up_at(version: SecretVersion, service_id: str) -> float | None:
     """Return when a service was last up before its update to a version; None without the label."""
     labels = version.read_from.labels if version.read_from else {}
-    return next(iter(labels.get(WAS_UP + service_id, "").split()), None)
+    text = labels.get(WAS_UP + service_id)
+    return WasUp.read(text).at if text else None
 
 
 def was_up_mark(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
