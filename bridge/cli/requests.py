@@ -132,10 +132,14 @@ def _command_callback(
                 if options.as_json:
                     print_json({"asked": summary, "done": done})
                 elif done:
-                    say("Done.")
+                    say(_last_line(wait))
         sys.exit(code or Exit.DONE)
 
     return update_wrapper(click.pass_obj(run), make_request)
+
+
+def _last_line(wait: object) -> str:
+    return "Done. The former credential is no longer valid." if wait == Until.ENDED else "Done."
 
 
 def _await_all(

@@ -236,6 +236,7 @@ def _print_text(
     observation: _Observation, name: str, out: Console, *, wide: bool, whole: bool
 ) -> None:
     from bridge.decide.inputs.inferred import with_mirrored
+    from bridge.report.status.guesses import guess_lines
     from bridge.report.status.one_secret import print_one
     from bridge.report.status.origin import (
         has_leases,
@@ -265,6 +266,8 @@ def _print_text(
         )
     else:
         print_status(conditions, out, now, holds=result.plan.holds, wide=wide, whole=whole)
+    for line in guess_lines(conditions, observation.desired, observation.view):
+        print_words(line, out)
     for line in request_lines(observation.requests, name, now):
         print_words(line, out)
     queried = result.asked or result.told is not None

@@ -65,6 +65,10 @@ from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 
+_NO_BRIDGE = (
+    "No bridge is running. Start one, for example with `vault-bridge deploy`, and it carries this"
+    " out. To do without one, run `vault-bridge sync`."
+)
 BY_SYNC = "`vault-bridge sync` carries it out"
 
 _LOST_HEAD = {AUDIT: AuditHead(lost=True).write()}
@@ -612,7 +616,7 @@ class Operator:
         """Join the lines to print, adding a note if no bridge is running."""
         holder = self._holder()
         has_leader = holder is not None and holder.leads(self._clock())
-        warning = () if has_leader else (f"No bridge is running: {BY_SYNC}.",)
+        warning = () if has_leader else (_NO_BRIDGE,)
         return "\n".join((*lines, *warning))
 
     def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:

@@ -98,7 +98,9 @@ class HandRotated:
         assert self.state() == before
 
         rotate = instead(script_of(PAGE, ROTATE), {"api_key": "db_password"})
-        freed = "db_password_v2 (version 1 in Vault) and db_password_v1 may be revoked"
+        freed = (
+            "db_password_v2 (version 1 in Vault) and the hand-made db_password_v1 may be revoked"
+        )
         assert freed in site.sh(f"new=rotated\n{rotate}")
         for service in self.services[:2]:
             assert self.swarm.read(service, "db_password") == ["rotated"]

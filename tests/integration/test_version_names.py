@@ -39,7 +39,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     assert rows == [current, forgotten, retired]
     table = lab.cli("status", "--wide", code=3)
     assert re.search(rf"api +{current} ", table)
-    assert re.search(rf"pay +{forgotten} ", table)
+    assert re.search(rf"pay +{forgotten} \(hand-made\) ", table)
     held = wait(lab, "--until", "unused", code=3)
     assert f"{forgotten} and {adopted} are in use" in held
     for output in (page, table, held, lab.cli("status", lab.name("key"), code=3)):
@@ -49,7 +49,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     done = wait(lab, "--until", "unused")
     (new,) = lab.swarm.references(lab.name("pay")).values()
     assert f"They have it as {new}." in done
-    assert f": {adopted} and {forgotten} may be revoked." in done
+    assert f": {adopted} and the hand-made {forgotten} may be revoked." in done
     output = wait(lab, "--until", "unused", "--json")
     result = json.loads(output[output.index("{") :])
     assert result["may_revoke"] == ["v1"]

@@ -20,6 +20,8 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unknown_kind import guessed_runs, steps_to_declare
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import may_crash_on
+from bridge.model.advice.step import Steps
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -85,12 +87,19 @@ def withhold_confirmation(target: Target, rollouts: Sequence[ServiceRollout]) ->
             f"its tasks exit with 0 on {version.docker_name}. That confirms nothing, since it may"
             " be a worker or a failing server"
         )
-        steps = steps_to_declare(service.name)
+        steps = _steps_to_confirm(service.name)
         holds.append(binding.held(Reason.KIND_UNKNOWN, message, steps=steps))
         if ends_at < inf:
             wake.append(ends_at)
     marks = (mark for v in versions.values() for mark in _label_changes(v, rollouts))
     return Decision(chains=one_by_one(*marks), holds=tuple(holds), wake=tuple(wake))
+
+
+def _steps_to_confirm(service: str) -> Steps:
+    """Return the usual steps, with the service's own lines of the configuration."""
+    read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
+    as_worker, as_server = steps_to_declare(service)
+    return read_log, replace(as_worker, then=True), as_server, deploy
 
 
 def _label_changes(

@@ -46,7 +46,7 @@ def steps_to_declare(name: str) -> Steps:
     # In a secret's `services`, the entry would also mount the file against a deploy.
     return (
         Step(
-            "add this line below `rollout.services`",
+            "add this line below `rollout.services` in the bridge's configuration file",
             Setting(name, "{kind: worker}"),
             when="the service's log shows that its runs succeed",
         ),

@@ -348,6 +348,7 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
     Reason.KIND_UNKNOWN: (
         Step("read the service's log", _LOGS),
         Step("declare it a worker or a server in `rollout.services`", Setting("kind"), then=True),
+        Step("deploy the bridge (under systemd, reload it instead)", _bridge("deploy"), then=True),
     ),
     Reason.LABEL_MISTAKEN: (Step("correct the service's label"),),
 }

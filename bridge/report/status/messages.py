@@ -140,7 +140,10 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
     for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
-        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m], layout)
+        secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
+        # Reading the log settles no kind, so that step must not stand alone.
+        needs_all = layout is _only_the_first and reason == Reason.KIND_UNKNOWN
+        yield from _step_lines(secrets, _one_to_a_line if needs_all else layout)
 
 
 def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
@@ -196,6 +199,17 @@ def _messages(condition: Condition) -> Iterator[_Message]:
     for cause, alike in grouped(((_text_of(s), s.reason, s.state), s) for s in reported).items():
         names = tuple(service.name for service in alike)
         yield _Message(condition, names, *cause, names_services=alike[0].is_named)
-    hidden = ((s.hidden_failure, s.name) for s in condition.services if s.hidden_failure)
-    for failure, names in grouped(hidden).items():
-        yield _Message(condition, names, failure.message, failure.reason, State.DEGRADED)
+    hidden = (
+        ((_without_repeats(failure.message, s.message), failure.reason), s.name)
+        for s in condition.services
+        if (failure := s.hidden_failure)
+    )
+    for (text, why), names in grouped(hidden).items():
+        yield _Message(condition, names, text, why, State.DEGRADED)
+
+
+def _without_repeats(text: str, shown: str) -> str:
+    """Return a text without those further sentences that the message above it has too."""
+    first, *further = text.split(". ")
+    known = shown.removesuffix(".").split(". ")
+    return ". ".join([first, *(each for each in further if each.removesuffix(".") not in known)])

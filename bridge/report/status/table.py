@@ -15,7 +15,7 @@ from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, Servi
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import BY_HAND, Ending
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
     next_step,
@@ -273,7 +273,7 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
             table.add_row(
                 Text(f"  {service.name}"),
                 "",
-                service.shown_version,
+                _running_cell(service.shown_version, service.version),
                 state_of(service),
                 service.reason,
                 tasks_of(service),
@@ -285,10 +285,11 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
 def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[str | Text]:
     names = condition.version_names or map(VersionName, condition.versions)
     kept = " ".join(name.short for name in names) or "-"
+    running = short_name(condition.running_name, condition.running_version)
     return [
         Text(condition.name, style="bold"),
         short_name(None, condition.vault_version),
-        short_name(condition.running_name, condition.running_version),
+        _running_cell(running, condition.running_version),
         _state(condition.state) + (", unchecked" if condition.unchecked else ""),
         condition.reason,
         "",
@@ -297,6 +298,11 @@ def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[
         Text(age(condition.created, now), style=HELD if condition.overdue else ""),
         *([kept, _time(condition.created) or "-"] if wide else []),
     ]
+
+
+def _running_cell(name: str, number: int | None) -> str:
+    """Mark a value that Vault lacks, or ``key_v2`` would pass for the ``v2`` beside it."""
+    return f"{name} (hand-made)" if number == BY_HAND else name
 
 
 def tasks_of(service: ServiceCondition) -> str:

@@ -176,7 +176,7 @@ class VaultReader:
                 if corrects and self.good:
                     restore = _kv_cli("rollback", source, f"-version={self.good}")
                     good = self.condition.name_of(self.good)
-                    text += f", or go back to {good} unless it has leaked: `{restore}`"
+                    text += f". Or go back to {good}, unless it has leaked: `{restore}`"
                 return text
             case Undelete():
                 flag = f"-versions={self.condition.vault_version}"

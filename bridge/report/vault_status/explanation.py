@@ -16,6 +16,9 @@ _OLDER_FAILURE = re.compile(
     r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. (?:It|The service) is back on \S+\.",
     re.DOTALL,
 )
+_HELD_BACK = re.compile(
+    r"[^:]+: \S+ is held back, since it (?P<outcome>failed on \S+): (?P<cause>.+)", re.DOTALL
+)
 
 
 def explained(summary: str, message: str, state: str) -> str:
@@ -28,6 +31,8 @@ def explained(summary: str, message: str, state: str) -> str:
     outcome, _, cause = message.partition(": ")
     if cause and summary.startswith((f"{outcome};", f"{outcome} and ")):
         message = cause  # the summary has said which version failed where
+    elif (held := _HELD_BACK.fullmatch(message)) and held["outcome"] in summary:
+        message = held["cause"]  # the service that is held back is healthy
     return f"{summary}. Cause: {message}"
 
 

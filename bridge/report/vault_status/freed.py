@@ -8,6 +8,7 @@ from bridge.model.stored.replaced import Replaced
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
+from bridge.model.versions.source import BY_HAND
 from bridge.model.versions.version_name import name_version
 from bridge.report.vault_status.completion import ids_with_same_value
 from bridge.report.vault_status.documents import Freed
@@ -63,4 +64,6 @@ def _freed(entry: Replaced, complete: SecretVersion, *, is_name_reused: bool) ->
         text = str(name)
     if is_name_reused:
         text = f"the former {text}"  # the Docker secret of that name has the new value now
+    elif entry.number == BY_HAND:
+        text = f"the hand-made {text}"  # its name may end in the number of Vault's new version
     return Freed(text, entry.docker_name, entry.number or None)

@@ -126,7 +126,7 @@ def test_pause_and_forget_have_no_wait_option(operator: _Operator, command: str)
 
 
 def test_rotate_can_wait_until_the_former_credential_is_invalid(operator: _Operator) -> None:
-    _run("rotate", "--wait=ended", "db")
+    assert "no longer valid" in _run("rotate", "--wait=ended", "db").output
     assert operator.followed == ("db", 600.0, Until.ENDED)
 
 

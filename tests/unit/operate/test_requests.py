@@ -218,7 +218,8 @@ def test_reply_says_that_no_bridge_is_running() -> None:
         operator.resume("", ""),
         operator.adopt({}, ""),
     ):
-        assert f"No bridge is running: {sync}." in reply
+        assert "No bridge is running. Start one, for example with `vault-bridge deploy`" in reply
+        assert "run `vault-bridge sync`." in reply
     with pytest.raises(NotFollowed, match="no bridge is running, and db waits for") as refused:
         scene.follow(1e9)
     assert refused.value.hint == sync

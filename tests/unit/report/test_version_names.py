@@ -23,6 +23,7 @@ from tests.unit.evidence.audit_scenes import page_at, record
 from tests.unit.report.wait_scenes import BAKED, RETIRED, status_of, verdict_of
 
 FIRST = "the former db (version 1 in Vault)"
+FORGOTTEN = "the hand-made db_v7"
 
 
 @pytest.mark.parametrize(
@@ -75,9 +76,9 @@ def test_each_rotation_names_its_own_values_although_their_secrets_are_gone():
     stack = moved_in(pay="old")
     assert freed(stack) == []
     stack.rotate("p2")
-    assert freed(stack) == [FIRST, "db_v7"]
+    assert freed(stack) == [FIRST, FORGOTTEN]
     stack.rotate("p2", user="another field")
-    assert freed(stack) == [FIRST, "db_v7"]
+    assert freed(stack) == [FIRST, FORGOTTEN]
     stack.rotate("p3")
     assert freed(stack) == ["v3"]
 
@@ -92,7 +93,7 @@ def test_a_version_that_is_overtaken_before_it_has_worked_is_not_named():
         if "db_v2" in stack.specs:
             break
     stack.rotate("p3")
-    assert freed(stack) == [FIRST, "db_v7"]
+    assert freed(stack) == [FIRST, FORGOTTEN]
 
 
 @pytest.mark.parametrize("is_patched", [False, True])
@@ -104,9 +105,9 @@ def test_the_first_rotation_names_a_value_that_was_left_since_the_adoption(is_pa
     if is_patched:
         stack.rotate("p1", user="another field")
     stack.rotate("p2")
-    assert freed(stack)[-2:] == [FIRST, "db_v7"]
+    assert freed(stack)[-2:] == [FIRST, FORGOTTEN]
     stack.rotate("p3")
-    assert "db_v7" not in freed(stack)
+    assert FORGOTTEN not in freed(stack)
 
 
 def test_no_hand_made_copy_of_the_new_value_is_named():
@@ -131,7 +132,7 @@ ADOPTED = secret_of(1, docker_name="db_v8", labels=RETIRED)
 
 def test_a_rotation_of_an_earlier_release_names_what_became_unused_together():
     status = rotated(ADOPTED, secret_of(0, docker_name="db_v7", labels=RETIRED))
-    assert ": db_v8 (version 1 in Vault) and db_v7 may be revoked." in last_line(status)
+    assert f": db_v8 (version 1 in Vault) and {FORGOTTEN} may be revoked." in last_line(status)
 
 
 def test_the_document_of_an_earlier_release_still_gives_the_number():

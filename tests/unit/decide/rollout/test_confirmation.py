@@ -24,6 +24,7 @@ from bridge.model.stored.unconfirmed import Unconfirmed
 from bridge.model.swarm.service import LATELY
 from bridge.model.swarm.service_kinds import with_kinds
 from bridge.operate.requests import Operator
+from bridge.report.status.guesses import guess_lines
 from bridge.report.vault_status.documents import SECRETS
 from tests.model.harness.status import Status
 from tests.model.models.leased_model import at_rest
@@ -113,7 +114,9 @@ def test_each_version_arrives_and_the_advised_line_confirms_the_last():
         3,
         4,
     )  # the last one that is known to have worked stays
-    assert "`api: {kind: worker}`" in in_words(next_steps(bench.status()[1]))
+    advice = in_words(next_steps(bench.status()[1]), service="api")
+    for code in ("docker service logs api", "api: {kind: worker}", "vault-bridge deploy"):
+        assert f"`{code}`" in advice
 
     bench.declare(ServiceKind.WORKER)
     bench.until(lambda: bench.document().former == "unused", 10)
@@ -180,6 +183,8 @@ def test_without_the_key_a_success_names_the_guess_and_the_key_withdraws_it():
     bench.rotate("typo")
     assert bench.document().former == "unused"
     assert "guess that api" in bench.document().summary
+    (caveat,) = guess_lines([bench.status()[1]], bench.desired, bench.look())
+    assert "guess that api" in caveat
 
     bench.events.clear()
     bench.configure_rollout(guesses_workers=False)

@@ -9,6 +9,7 @@ from bridge.decide.status.advice import next_steps
 from bridge.model.advice.step import Command, Write
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import By, aside_label
+from bridge.report.status.messages import words_of
 from tests.support.fakes import POISON, Failing
 from tests.support.one_service import OneService
 
@@ -83,6 +84,7 @@ def test_status_says_when_the_next_try_comes_and_retry_starts_it_outside_a_windo
         assert code
         assert "may lie elsewhere" in condition.message
         assert "tried again at 20" in condition.message
+        assert " ".join(words_of(condition)).count("tried again at 20") == 1
         assert Command("retry") in actions
         assert Write() not in actions
     database_is_back(scene, "db1")

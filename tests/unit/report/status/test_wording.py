@@ -104,3 +104,10 @@ def test_wait_says_the_outcome_once():
     summary = "v2 failed on web and was rolled back; v1 is in use"
     line = with_cause(summary, condition.message, condition.state)
     assert line == f"{summary}. Cause: its health check failed (exit 137)"
+
+
+def test_wait_does_not_give_a_healthy_service_as_the_cause():
+    summary = "v2 failed on web; v1 and v2 are in use"
+    message = "pay: db_v2 is held back, since it failed on web: it died"
+    assert with_cause(summary, message, "Held") == f"{summary}. Cause: it died"
+    assert with_cause("v3 is held", message, "Held").endswith(message)

@@ -1,0 +1,22 @@
+"""Warns where ``status`` calls a value unused only because it takes a service for a worker."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.conditions import Condition
+from bridge.model.swarm.view import SwarmView
+from bridge.report.vault_status.obstacles import of_guessed_workers
+
+
+def guess_lines(
+    conditions: Iterable[Condition], desired: Desired, swarm: SwarmView
+) -> Iterator[str]:
+    """Yield the caveat of ``wait`` for each secret that has unused versions."""
+    if not desired.rollout.guesses_workers:
+        return
+    for name in (c.name for c in conditions if c.unused or c.unused_names):
+        for version in swarm.mirrors_of(desired.instance, name):
+            for guess in of_guessed_workers(version, swarm):
+                yield f"{name}: {guess.text}. Read its log before you revoke anything."
