@@ -4,10 +4,11 @@ import pytest
 
 from tests.days.accepted import unaccepted
 from tests.days.cases import CASES, NAMED, WITH_EXCEPTIONS
-from tests.days.day import play
+from tests.days.day import Day, play
 from tests.days.expected import FAULTS, assert_no_breach, marked
 from tests.days.judge import breaches
 from tests.days.rows import Row
+from tests.days.shown import Sidecar
 
 FOUND = [name for fault in FAULTS for name in fault.rows if Row.named(name) not in NAMED]
 
@@ -45,7 +46,19 @@ def test_a_failed_restart_of_a_single_slot_holds_no_new_password():
     assert_no_breach(unaccepted(record), record)
 
 
-def test_two_versions_that_fail_in_turn_are_also_tried_together():
-    name = "monitor-180s,slow-start,one-probe,pool,revoked,second-key-revoked,deploys,after-100s"
-    record = play(Row.named(f"{name},redeploys"))
+_BOTH_REVOKED = Row.named(
+    "monitor-180s,slow-start,one-probe,pool,revoked,second-key-revoked,deploys,after-100s,redeploys"
+)
+
+
+def test_the_advice_ends_a_day_on_which_deploys_cut_each_try_short():
+    record = play(_BOTH_REVOKED)
     assert_no_breach(unaccepted(record), record)
+
+
+def test_two_versions_that_fail_in_turn_are_also_tried_together():
+    day = Day(_BOTH_REVOKED, Sidecar(_BOTH_REVOKED, checks_reuse=False), str(_BOTH_REVOKED))
+    day.run_until(1500)
+    day.agenda.clear()  # the deploys stop
+    day.run_until(day.at + 3600)
+    assert day.record.ended_at is not None

@@ -137,7 +137,10 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
     count = count_of_tries(rollout)
     # A version that has failed in this cycle is one more choice, but only after its rollback.
     # Without that wait, two versions would take turns for ever, and never be tried together.
-    if rollout.verdict_pending and count % (len(choices) + 1) == 0:
+    # A new suspect does not wait: it has failed in company, and is owed a try alone.
+    is_turn_of_all = rollout.verdict_pending and count % (len(choices) + 1) == 0
+    service_id = rollout.service.id
+    if is_turn_of_all and all(b.wanted and b.wanted.is_undecided_for(service_id) for b in repairs):
         return ()
     return choices[count % len(choices)]
 
