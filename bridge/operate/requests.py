@@ -200,7 +200,7 @@ class Operator:
         warnings = self._store(self._read_swarm(), put)
         message = (
             f"The hand-made secrets of {', '.join(found)} will be adopted once a bridge runs with"
-            " this configuration. No service is restarted, so keep their values valid."
+            " this configuration. No service is restarted, so keep the present values valid."
         )
         return self._reply(message, *warnings)
 

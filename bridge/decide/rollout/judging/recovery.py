@@ -202,9 +202,9 @@ def outlook(rollout: ServiceRollout, binding: Binding) -> str:
     at = _next_try_at(rollout, binding)
     when = f"once all tasks have stayed up for {rollout.history.steady_after:g} s"
     if binding.ends_outage and at:
-        when = f"at {timestamp(at)} if {name} is still down, or else {when}"
+        when = f"at {timestamp(at)}. If {name} recovers first, it is tried {when}"
     elif binding.ends_outage:
-        when = f"when the next task fails, or else {when}"
+        when = f"when the next task fails. If {name} recovers, it is tried {when}"
     elif at:
         when = f"at {timestamp(at)}"
     elif rollout.status.lacks_tasks:
