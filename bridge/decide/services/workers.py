@@ -314,9 +314,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
-    if up_for > LATELY and _exits_mean_nothing(service, context) and not is_timer(service):
-        return 0.0  # it stays up on this version, so exits on the next one count against that
-    if not recorded and _is_a_failing_server(history, context, up_for):
+    if _counts_as_a_server(history, context, recorded, up_for):
         return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
@@ -334,6 +332,16 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     if record is None and is_timer(service) and up_for <= _UNFINISHED_RUN:
         return 1.0  # none has stayed up either, so the restart delay is all that is known
     return 0.0
+
+
+def _counts_as_a_server(
+    history: TaskHistory, context: Context, recorded: float, up_for: float
+) -> bool:
+    """Return whether exits with 0 count against the next version, despite earlier ones."""
+    service = history.service
+    if up_for > LATELY and _exits_mean_nothing(service, context) and not is_timer(service):
+        return True  # it stays up on its present version
+    return not recorded and _is_a_failing_server(history, context, up_for)
 
 
 def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) -> bool:
