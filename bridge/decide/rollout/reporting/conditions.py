@@ -327,7 +327,7 @@ def _report_operators_rollback(
 ) -> None:
     steps = steps_after_adoption(binding.target, mark)
     if steps:
-        message = f"{mark.why}. That is normal after `adopt`, and ends with the next rotation"
+        message = f"{mark.why}. That is normal after moving in, and ends with the next rotation"
     hold = binding.held(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:
