@@ -93,8 +93,10 @@ def _updates_take_minutes(record):
 
 def _deploys_keep_a_service_down(record):
     row = record.row
-    stops_first = UPDATES[row.update].get("Order") != "start-first"
-    return stops_first and (row.check, row.event) == ("slow-start", "deploys")
+    if UPDATES[row.update].get("Order") == "start-first" or row.check != "slow-start":
+        return False
+    replaces_tasks = row.event in ("deploy", "force", "release", "slow-pull")
+    return row.event == "deploys" or (replaces_tasks and (row.begins, row.count) == ("during", 1))
 
 
 ACCEPTED = (
@@ -167,7 +169,8 @@ ACCEPTED = (
         {"an end": 900},
     ),
     Accepted(
-        "Deploys come faster than a task starts, so the bridge's update begins a real outage.",
+        "A deploy or `--force` replaces a task that is still starting, so the bridge's update"
+        " begins a real outage. The promise of an alarm demands the alert then.",
         _deploys_keep_a_service_down,
         {"quiet": 600},
     ),
