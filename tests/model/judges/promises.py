@@ -6,6 +6,7 @@ They are checked against the engine's state and the writes that it gets, never a
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -171,6 +172,8 @@ class Promises(CrashLoops):
 
     def _is_repair(self, service_id: str, before: frozenset[str], after: frozenset[str]) -> bool:
         """Return whether an update replaces a lost or leaked value, or is a try in an outage."""
+        if self._fails_in_every_slot(service_id):
+            return True
         versions = self.look().mirror_by_id
         for left in map(versions.get, before - after):
             if left is None or left.removed or left.declared_unused or self.has_ended(left):
@@ -184,6 +187,16 @@ class Promises(CrashLoops):
             if is_missing or (new.has_failed and self._has_failed_tasks(service_id)):
                 return True
         return False
+
+    def _fails_in_every_slot(self, service_id: str) -> bool:
+        """Return whether no task is healthy, although one may be between two crashes."""
+        starts = (moment(task["UpdatedAt"]) for task in self.running(service_id))
+        if any(self.clock() - start >= QUIET_MINUTE for start in starts):
+            return False
+        raw = self.swarm.service(service_id)
+        failed = filter(self.swarm.has_failed, self.swarm.tasks([service_id]))
+        failures = Counter(t.get("Slot") for t in failed if held_by(t) == ids(raw["Spec"]))
+        return 0 < replicas_of(raw) <= sum(count > 1 for count in failures.values())
 
     def has_ended(self, version: SecretVersion | None) -> bool:
         """Return whether a version's credential is invalid, so that any newer one is better."""
