@@ -6,15 +6,14 @@ from collections.abc import Iterable
 
 from bridge import encode
 from bridge.decide.versions.adoption import never_adopted
-from bridge.model.advice.table import NAME_ALIAS, UNLIST_REPLACED
+from bridge.model.advice.table import UNLIST_REPLACED
 from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import SwarmView
+from bridge.report.hand_made import with_file_warning
 
 
 def hold_message(
@@ -46,22 +45,3 @@ def hold_message(
         " otherwise give another `target`, or remove the service from `services`"
     )
     return with_file_warning(message, view.secret_by_id.get(hand_made[0].secret_id))
-
-
-def unrotated_message(secret: DesiredSecret, docker_secret: DockerSecret) -> str:
-    """Return the message for the unlisted services that have a hand-made version of a secret."""
-    is_alias = docker_secret.name in dict(secret.aliases).values()
-    if is_alias or not never_adopted(secret):
-        step = f"run `vault-bridge adopt {secret.name}`"
-    else:
-        step = f"list it below `secrets.{secret.name}.services`"
-        if secret.aliases:
-            step = f"{NAME_ALIAS.text}. Without a stack file, {step}"
-    message = f"it has the hand-made {docker_secret.name}, which no rotation replaces: {step}"
-    return with_file_warning(message, docker_secret)
-
-
-def with_file_warning(message: str, docker_secret: DockerSecret | None) -> str:
-    """Add to the advice about a hand-made secret the edit that its stack needs first, if any."""
-    warning = file_warning(docker_secret) if docker_secret else None
-    return f"{message}. But first edit the stack: {warning}" if warning else message

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from posixpath import basename, normpath
 from typing import Any, TypeVar
 
-from bridge.check.adoption import hold_message, unrotated_message
+from bridge.check.adoption import hold_message
 from bridge.check.bake import check_bake
 from bridge.check.causes import refused_content
 from bridge.check.images import check_digests
@@ -36,11 +36,12 @@ from bridge.model.swarm.engine_rights import GUARDED
 from bridge.model.swarm.fingerprint import FRAME
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.service import Reference, Service
-from bridge.model.swarm.view import SwarmView, hand_made_in_use
+from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import look_at_swarm
+from bridge.report.hand_made import unrotated
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.setup.advice import advice, writable_mounts, wrong_value_advice
@@ -131,16 +132,9 @@ def _check_task_history(info: Json | None) -> Iterator[Finding]:
 
 
 def _check_hand_made(desired: Desired, view: SwarmView) -> Iterator[Finding]:
-    hand_made = hand_made_in_use(desired.secrets, view)
-    for secret in desired.secrets:
-        listed = {mapping.service for mapping in secret.services}
-        for docker_secret in hand_made.get(secret.name, ()):
-            if docker_secret.id in view.being_adopted(secret.name):
-                continue
-            message = unrotated_message(secret, docker_secret)
-            for service in view.services_by_secret.get(docker_secret.id, ()):
-                if service.name not in listed:
-                    yield Finding(Level.WARNING, service.name, message)
+    for each in unrotated(desired.secrets, view):
+        for service in each.services:
+            yield Finding(Level.WARNING, service, each.message)
 
 
 def check_asked(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:

@@ -147,6 +147,7 @@ class Team:
         self.done += ["vault-bridge adopt", "`adopt", *_LOGIN_STEPS]
         _assert_shows_the_example(hand_rotated.adopt(self.site), ADOPT)
         self.settle(3)  # for the forgotten service
+        assert "shop_api: it has the hand-made tls_cert_v4" in self.sh("vault-bridge status", 3)
         assert self.task_ids() == tasks
 
     def rotate(self, value):

@@ -71,6 +71,8 @@ def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
         return []  # a service still has an older version, or may be rolled back to one
     if swarm.hand_made_under_alias(target.secret):
         return []  # any deploy may bring its value, which may be the former one
+    if swarm.hand_made_versions(target.secret):
+        return []  # a service that the bridge does not rotate may have the former value
     if adopted_value_runs(target.own, swarm):
         return []  # a task still has the hand-made value that an alias has replaced
 

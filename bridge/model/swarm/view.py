@@ -444,6 +444,28 @@ class SwarmView:
         holders = (self.secret_by_lower_name.get(name.lower()) for _, name in secret.aliases)
         return [holder for holder in holders if holder and not self.is_a_bridges(holder.id)]
 
+    def hand_made_versions(self, secret: DesiredSecret) -> tuple[DockerSecret, ...]:
+        """Return a secret's hand-made Docker secrets that are in use or are aliases.
+
+        Their values are unknown, so each may be a former one of the secret (I16).
+        """
+        by_name = self._hand_made_by_name
+        if not by_name:
+            return ()
+        by_id = {each.id: each for name in secret.known_as for each in by_name.get(name, ())}
+        return tuple(by_id.values())
+
+    @cached_property
+    def _hand_made_by_name(self) -> Mapping[str, tuple[DockerSecret, ...]]:
+        return grouped(
+            (name, secret)
+            for secret in self.secrets
+            if secret.id not in self.mirror_by_id
+            if secret.id in self.used_ids or secret.id in self.alias_by_id
+            if not self.is_a_bridges(secret.id)
+            for name in names_by_hand(secret.name)
+        )
+
     @cached_property
     def aliased_ids(self) -> frozenset[str]:
         """Ids of the versions that an alias holds. Any deploy may give them to a service."""
@@ -658,11 +680,5 @@ def hand_made_in_use(
 
     A rotation replaces them only in listed services.
     """
-    owners = {name: secret.name for secret in secrets for name in secret.known_as}
-    return grouped(
-        (owner, docker_secret)
-        for docker_secret in swarm.secrets
-        if docker_secret.id in swarm.used_ids or docker_secret.id in swarm.alias_by_id
-        if not swarm.is_a_bridges(docker_secret.id)
-        for owner in {owners[name] for name in names_by_hand(docker_secret.name) if name in owners}
-    )
+    by_name = {secret.name: swarm.hand_made_versions(secret) for secret in secrets}
+    return {name: hand_made for name, hand_made in by_name.items() if hand_made}
