@@ -53,7 +53,7 @@ docker config rm $(docker config ls -q) || true
 
 
 class Shop(Site):
-    """A KV value, a dynamic role and a certificate. The configuration lists no service."""
+    """A KV value, a dynamic role and a certificate. No entry lists its services."""
 
     def open(self):
         self.init()
@@ -65,6 +65,8 @@ class Shop(Site):
         entries = SECRETS.replace("MOUNT", self.database.mount)
         self.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
         self.manager.edit("bridge.yaml", "  db_password:\n", f"{entries}  db_password:\n")
+        kinds = "\nrollout:\n  services:\n    shop_worker: {kind: worker}\n"
+        self.manager.edit("bridge.yaml", "\nrollout:\n", kinds)
         # `check` refuses a TTL that is short enough for a test.
         self.sh(APPLY.replace("vault-bridge deploy", "vault-bridge deploy --yes --force"))
         eventually(lambda: self.swarm.secret_names() >= ALIASES, SLOW)
