@@ -14,6 +14,7 @@ from bridge.model.cycle.world import World
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
+from bridge.model.versions.source import Source
 
 STATE_IS_LOST = "the Docker config that records pauses and approvals is gone"
 
@@ -71,6 +72,16 @@ class Context:
             if version.secret not in configured:
                 by_name.setdefault(version.secret, []).append(version)
         return by_name
+
+    @cached_property
+    def _sources_with_hand_made(self) -> frozenset[Source]:
+        secrets = filter(self.swarm.hand_made_versions, self.desired.secrets)
+        return frozenset(secret.source for secret in secrets)
+
+    def has_hand_made(self, source: Source) -> bool:
+        """Return whether any secret of a path has a hand-made Docker secret in use."""
+        sources = self._sources_with_hand_made
+        return bool(sources) and source in sources  # most swarms have none, and a hash has its cost
 
     @property
     def swarm(self) -> SwarmView:

@@ -67,6 +67,7 @@ def _upkeep_of_secret(
         rollouts: The services that use the secret or should get it.
     """
     swarm = context.swarm
+    has_hand_made = context.has_hand_made(target.secret.source)
     marks = (
         *good_mark(target, rollouts, context),
         *first_task_marks(target, rollouts, context),
@@ -75,7 +76,7 @@ def _upkeep_of_secret(
         *commands_over(target, rollouts, context),
         *restore_marks(target, context.now),
         *failing_marks(target, context.now),
-        *unused_marks(target, swarm, context.now),
+        *unused_marks(target, swarm, context.now, has_hand_made=has_hand_made),
         *blocks_over(target, rollouts),
         *chosen_marks(target, context),
         *_unmasked_marks(target, context),

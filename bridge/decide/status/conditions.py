@@ -131,10 +131,9 @@ def _unused_versions(target: Target, findings: Findings, context: Context) -> li
         return []  # the version before may be the rollback target
     if not any(version.unused for version in target.own[1:]):
         return []
-    if context.swarm.hand_made_versions(target.secret):
-        return []  # one may have the former value
     newest, *older = target.own
-    needed_ids = needed_values(newest, older, context.swarm, context.now)
+    hand_made = context.has_hand_made(target.secret.source)
+    needed_ids = needed_values(newest, older, context.swarm, context.now, has_hand_made=hand_made)
     return [v for v in reversed(older) if v.unused and v.id not in needed_ids]
 
 

@@ -41,7 +41,9 @@ __all__ = [
 ]
 
 
-def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]:
+def unused_marks(
+    target: Target, swarm: SwarmView, now: float, *, has_hand_made: bool = False
+) -> list[Annotate]:
     """Mark the older versions whose value may be revoked, and withdraw outdated marks."""
     if target.secret.leased or target.secret.content.lease is not None:
         return []  # the bridge itself reports the end of a leased credential
@@ -53,7 +55,7 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
         return []  # an operator's rollback rewrites these marks in this cycle
 
     newest, *older = target.mirrors
-    needed = needed_values(newest, older, swarm, now)
+    needed = needed_values(newest, older, swarm, now, has_hand_made=has_hand_made)
     withdrawals = [_withdraw_unused(v) for v in older if v.unused and v.id in needed]
 
     free = [version for version in _replaced_versions(target, swarm) if version.id not in needed]
@@ -71,8 +73,6 @@ def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
         return []  # a service still has an older version, or may be rolled back to one
     if swarm.hand_made_under_alias(target.secret):
         return []  # any deploy may bring its value, which may be the former one
-    if swarm.hand_made_versions(target.secret):
-        return []  # a service that the bridge does not rotate may have the former value
     if adopted_value_runs(target.own, swarm):
         return []  # a task still has the hand-made value that an alias has replaced
 

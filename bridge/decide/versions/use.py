@@ -18,9 +18,20 @@ from bridge.model.swarm.view import SwarmView
 
 
 def needed_values(
-    newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView, now: float
+    newest: SecretVersion,
+    older: Sequence[SecretVersion],
+    swarm: SwarmView,
+    now: float,
+    *,
+    has_hand_made: bool = False,
 ) -> set[str]:
-    """Return the ids of the older versions whose value is in use, or may be needed again."""
+    """Return the ids of the older versions whose value is in use, or may be needed again.
+
+    Args:
+        has_hand_made: The answer of ``Context.has_hand_made`` for their path.
+    """
+    if has_hand_made:
+        return {version.id for version in older}  # it may have the value of any of them
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
     if is_unconfirmed or failed_lately(newest, swarm, now):
         return {version.id for version in older}  # the newest may yet turn out to be bad

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.content.payload import Concealed
 from bridge.report.hand_made import unrotated_lines
+from bridge.report.status.one_secret import standing
 from bridge.report.vault_status.projection import project
 from tests.unit.decide.aliases.stack import Stack
 
@@ -38,11 +42,34 @@ def test_an_earlier_mark_does_not_count_beside_a_hand_made_secret():
     assert stack.condition.unused == (1,)
     deploy_by_hand(stack, "pay")
     assert (former(stack), stack.condition.unused) == ("in use", ())
+    assert standing(stack.version("db_v1")) != "unused"
 
     # This decision sees only one of the secret's services.
     stack.swarm.edit(stack.ids["a"], lambda spec: spec.update(Labels={"team": "shop"}))
     stack.seconds_pass(3)
     assert stack.condition.unused == ()
+
+
+def test_no_other_secret_of_the_path_declares_the_value_unused():
+    stack = Stack()
+    (db,) = stack.desired.secrets
+    user = replace(
+        db,
+        name="user",
+        content=replace(db.content, field="user"),
+        services=(Mapping("a", (FileFields(target="user"),)),),
+        aliases=(),
+    )
+    stack.desired = replace(stack.desired, secrets=(db, user))
+    (pay,) = deploy_by_hand(stack, "pay")
+    stack.rotate("p2", "u2")
+    assert stack.version("user_v2").good
+    assert [condition.unused for condition in stack.plan.conditions] == [(), ()]
+    assert not stack.version("user_v1").unused
+
+    stack.swarm.edit(pay, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=[]))
+    stack.seconds_pass(10)
+    assert [condition.unused for condition in stack.plan.conditions] == [(1,), (1,)]
 
 
 def test_a_hand_made_secret_of_another_name_delays_nothing():
