@@ -36,7 +36,7 @@ class Decision:
         return replace(self, wake_by_secret=tuple((secret, at) for at in self.wake))
 
     def __add__(self, other: Decision) -> Decision:
-        return total((self, other))
+        return self if other is NOTHING else total((self, other))
 
 
 NOTHING = Decision()

@@ -264,8 +264,8 @@ def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
         return
     if not rollout.is_synced(name):
         return  # a rollout or a failure explains such tasks
-    live = (task for task in rollout.observed.tasks if task.live and not task.ghost)
-    behind = [task for task in live if version.id not in task.secret_ids]
+    others = (task for task in rollout.observed.tasks if version.id not in task.secret_ids)
+    behind = [task for task in others if task.live and not task.ghost]
     if not behind:
         return
     message = f"{version.docker_name} has not reached {len(behind)} of its tasks yet"
