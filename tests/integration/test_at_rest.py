@@ -145,8 +145,9 @@ def test_each_part_of_the_estimate_is_what_vault_counts(tmp_path, running_swarm,
             assert bridge.stop() == 0
             paths = [entry["request"]["path"] for entry in vault.requests(until - seconds, until)]
     counted = Counter(_part_of(path, issuer_serial) for path in paths)
+    (parts,) = re.findall(r"of audit log a day \(([^)]+)\)", said)
     estimated = {
         part: int(daily.replace(",", "")) * seconds / 86400
-        for daily, part in re.findall(r"([\d,]+) for ([^(]+) \(\d+ every", said)
+        for daily, part in re.findall(r"(\d[\d,]*) for ([^,]+)", parts)
     }
     assert counted == pytest.approx(estimated, rel=0.15, abs=2), Counter(paths)
