@@ -24,7 +24,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
-PREVIOUS = "680d5e49"
+PREVIOUS = "44af99ef"
 """The commit of the release that is upgraded."""
 
 _SECRETS = """\
