@@ -20,6 +20,7 @@ from itertools import chain
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery, review, verdict
+from bridge.decide.rollout.judging.adopted import lift_adoption_marks
 from bridge.decide.rollout.judging.reverted import judge_reverted
 from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
@@ -126,6 +127,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     rollout.wake += rollout.observed.wake
     records.note_skipped(rollout)
     judge_reverted(rollout)
+    lift_adoption_marks(rollout)
     if rollout.status.failures and _has_baked_after_all(rollout):
         review.call_off_rollback(rollout)
 

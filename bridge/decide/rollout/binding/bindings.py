@@ -371,6 +371,8 @@ def _bind(
     wanted = suspect or target.for_service(service.id)
     if current and awaits_verdict_of_try(current, service) and current in target.mirrors:
         wanted = current  # any write would replace the suspect's one try
+    if current and wanted and _is_left_alone(current, wanted, target, service):
+        wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
         return _bind_rollback(binding, Files(references=references), current, rollback)
@@ -384,6 +386,21 @@ def _bind(
     if _has_only(wanted, ids, files, swarm) and not _files_change_now(files, wanted, apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
+
+
+def _is_left_alone(
+    current: SecretVersion, wanted: SecretVersion, target: Target, service: Service
+) -> bool:
+    """Return whether only an adoption makes ``wanted`` the newest version that a service may get.
+
+    An update to it would undo somebody's choice of another hand-made version, for an outdated one.
+    """
+    if wanted is target.mirrors[0] or current not in target.mirrors:
+        return False
+    marked_ids = target.adoption_marks_for(service.id)
+    if current.is_quarantined_for(service.id) and current.id not in marked_ids:
+        return False  # the service must leave it
+    return any(v.id in marked_ids and wanted.order < v.order for v in target.mirrors)
 
 
 def _has_only(version: SecretVersion, ids: set[str], files: Files, swarm: SwarmView) -> bool:

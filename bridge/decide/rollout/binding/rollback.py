@@ -212,6 +212,8 @@ def rollback_target(
     None if the service may stay, or move forward.
     """
     block, mark = current.block_for(service.id), current.aside_for(service.id)
+    if mark and current.id in target.adoption_marks_for(service.id):
+        mark = None  # somebody has given the service this version on purpose
     if not (block or mark) or current not in target.mirrors:
         return None
     # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).

@@ -176,33 +176,47 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
                 records.release(rollout, restored)
             rollout.reverted.add(version.secret)
 
-    for change in _changes_that_left_spec(rollout):
-        if _is_rejected_by_operator(rollout, change, previous):
-            version, binding = change.version, rollout.bindings[change.secret]
+    # The rollback of a repair only undoes the bridge's answer to a stack deploy.
+    left = [c.version for c in _changes_that_left_spec(rollout) if not c.record.repairs]
+    for version in (*left, *_deployed_after_adoption(rollout)):
+        if _is_rejected_by_operator(rollout, version, previous):
+            binding = rollout.bindings[version.secret]
             why = "an operator rolled the service back"
             records.quarantine(rollout, version, By.OPERATOR, why)
             rollout.hold(binding.held(Reason.SET_ASIDE, f"{version.docker_name}: {why}"))
             rollout.reverted.add(version.secret)
 
 
+def _deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
+    """Return the versions that a service on an adopted one can have got only by a deploy."""
+    service = rollout.service
+    versions = []
+    for binding in rollout.bindings.values():
+        if binding.current is None or not binding.current.adopted:
+            continue
+        for version in binding.target.mirrors:
+            is_known = service.id in version.records or version.is_quarantined_for(service.id)
+            if not is_known and version.id not in service.secret_ids:
+                versions.append(version)
+    return versions
+
+
 def _is_rejected_by_operator(
-    rollout: ServiceRollout, change: SecretChange, previous: frozenset[str]
+    rollout: ServiceRollout, version: SecretVersion, previous: frozenset[str]
 ) -> bool:
     """Return whether a manual rollback is an instruction to stay away from a version.
 
     Not every one is, because a rollback restores whatever the last write replaced.
     """
-    binding = rollout.bindings[change.secret]
+    binding = rollout.bindings[version.secret]
     current, target = binding.current, binding.target
-    if change.record.repairs:
-        return False  # it only undid the bridge's repair of a stack deploy
     if current and current.id in target.ended:
         return False  # it led to a retired credential, on which the service would stay broken
     if binding.dangling and (current is None or current.is_gone):
         return False  # it led to a Docker secret that was removed, so no task can start
-    if current and current in target.mirrors and change.version.order < current.order:
+    if current and current in target.mirrors and version.order < current.order:
         return False  # it led to a newer version
-    return _was_in_previous_spec(previous, change.version, rollout)
+    return _was_in_previous_spec(previous, version, rollout)
 
 
 def _was_in_previous_spec(

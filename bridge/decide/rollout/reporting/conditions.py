@@ -325,15 +325,17 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
 def _report_operators_rollback(
     rollout: ServiceRollout, binding: Binding, mark: Quarantine, message: str
 ) -> None:
+    failure = rollout.failure_on(binding.name)
     steps = steps_after_adoption(binding.target, mark)
     if steps:
-        message = f"{mark.why}. That is normal after moving in, and ends with the next rotation"
+        message = _adoption_message(binding, mark)
+        if failure is None:
+            message += ". That is normal after moving in, and ends with the next rotation"
     hold = binding.held(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:
         return  # `rollback --wait` would take the finding for success, and the tasks are unknown
     rollout.add(hold.as_finding(Rank.SET_ASIDE))
-    failure = rollout.failure_on(binding.name)
     if failure is None:
         _report_failed_rollback(rollout, binding)
     elif failure.reason == Reason.SERVICE_UNHEALTHY:
@@ -341,6 +343,18 @@ def _report_operators_rollback(
         steps = (*undo_steps(binding.target, rollout.service.id), *USUAL_STEPS[failure.reason])
         rank = Rank.FAILS_AFTER_ROLLBACK
         rollout.report(binding.name, State.DEGRADED, failure.reason, text, steps, rank=rank)
+
+
+def _adoption_message(binding: Binding, mark: Quarantine) -> str:
+    """Name the hand-made version that a service has; an update may have changed it since."""
+    current, service = binding.current, binding.service
+    if current is None:
+        return mark.why
+    name = f"the hand-made {current.docker_name}" if current.adopted else current.docker_name
+    text = f"{service.name} still uses {name}"
+    if current.id in binding.target.mirrors[0].alike:
+        text += ", which differs only in a trailing newline"
+    return text
 
 
 def _is_back(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:

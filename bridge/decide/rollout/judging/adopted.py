@@ -1,0 +1,41 @@
+"""Ends an adoption's quarantine once somebody has given the service that version.
+
+Say that ``pay`` had ``key_v2`` when ``key_v3`` was adopted as the current version. The adoption
+quarantines ``key_v3`` for ``pay``, so that moving in restarts nothing. Later a deploy gives ``pay``
+``key_v3``. The quarantine never rolls that back. It stays until the new tasks have stayed up, so
+that the bridge does not repeat a deploy which Swarm rolls back, and keeps ``key_v2`` in use.
+"""
+
+from __future__ import annotations
+
+from bridge.decide.rollout.judging import records
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING
+
+
+def lift_adoption_marks(rollout: ServiceRollout) -> None:
+    """Drop the adoption's quarantine of each version that the service has come to run on."""
+    service = rollout.service
+    for binding in rollout.bindings.values():
+        target, current = binding.target, binding.current
+        if current is None or not current.quarantined:
+            continue
+        if current.id not in target.adoption_marks_for(service.id):
+            continue
+        # A rollback from the next version must return to this one, however young its tasks are.
+        is_baseline = binding.swap is not None and not binding.is_rollback
+        if is_baseline or _has_stayed_up_on(rollout, current):
+            why = f"somebody has given it to {service.name}, which the adoption had left alone"
+            records.lift_quarantine(rollout, current, why)
+
+
+def _has_stayed_up_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service = rollout.service
+    if service.update in MOVING:
+        return False
+    if service.is_job:
+        return True  # none of its tasks stays up
+    tasks = [task for task in rollout.observed.tasks if version.id in task.secret_ids]
+    rollout.wake_once_steady(tasks)
+    return rollout.has_stayed_up_in(tasks, service.desired_tasks)
