@@ -58,6 +58,7 @@ class ScriptOptions:
     Attributes:
         name: The name of the role and the connection in Vault, and the prefix of new accounts.
         mount: None lets the script find the mount that has the connection.
+        kv_mount: The KV mount that the printed entry names for ``rotate_on``.
     """
 
     kind: str
@@ -69,12 +70,14 @@ class ScriptOptions:
     ca: str | None = None
     client: str | None = None
     mount: str | None = None
+    kv_mount: str = "secret"
 
     def __post_init__(self) -> None:
         _require("--database", self.database, _NAME, _NAME_RULE)
         _require("--name", self.name, _NAME, _NAME_RULE)
         _require("--user", self.user, _USER, _NAME_RULE)
         _require("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
+        _require("the KV mount", self.kv_mount, r"[\w./@+-]+", "use letters, digits and `_./@+-`")
         if self.kind == "mongodb":
             rule = "write HOST or HOST:PORT, with commas between the members of a replica set"
             _require("--address", self.address, f"{_ADDRESS}(?:,{_ADDRESS})*", rule)

@@ -42,6 +42,7 @@ def _values(options: ScriptOptions) -> dict[str, str]:
         "ca": options.ca or "",
         "client": shlex.quote(options.client or options.server.client),
         "mount": options.mount or "",
+        "kv_mount": options.kv_mount,
         "name": name,
         "owner": f"{name}_owner",
         "admin": name + ADMIN_SUFFIX,

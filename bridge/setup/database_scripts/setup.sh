@@ -371,7 +371,7 @@ If the application reaches the database at another address than Vault does, chan
     template: "$scheme://{{ username }}:{{ password | urlencode }}@@address@/@database@$query"
     alias: true
     lease:
-      rotate_on: {mount: secret, path: rotate/$name}
+      rotate_on: {mount: "@kv_mount@", path: rotate/$name}
       rotate_every: 7d
       grace: 30s
 $(dsn_note)
