@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from bridge.cli.completion import configured
+from bridge.cli.output import say
 from bridge.cli.shared import STDIO, Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
 
 
 @command
+@click.argument("names", metavar="[NAME]...", nargs=-1, shell_complete=configured)
 @click.option(
     "--timeout",
     cls=Duration,
@@ -40,15 +43,26 @@ if TYPE_CHECKING:
     " other changes are due by now. `-` reads it from stdin.",
 )
 @click.pass_obj
-def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: Path | None) -> None:
+def sync(
+    options: Options,
+    *,
+    timeout: float | None,
+    apply_fields: bool,
+    file: Path | None,
+    names: tuple[str, ...] = (),
+) -> None:
     """Run cycles until nothing is left to do, then show the state of each secret.
 
     On a terminal, each service that is being rolled has a line with its tasks on the new and the
     old version, and the time. Without a terminal, each step is logged. If another bridge leads,
     `sync` follows its progress.
+
+    With names, it waits for those secrets alone, and only they and the holds of the whole instance
+    decide the exit code. If it leads, it still finishes the rollouts of the others.
     """
     with _importing():
         import bridge.loop.controller  # noqa: F401 - for `open_loop`
+        from bridge.decide.commands.selection import Selection
         from bridge.model.cycle.leadership import TTL
         from bridge.publish import Publishing
         from bridge.publish.vault_status import VaultStatus
@@ -61,6 +75,8 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
 
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
+    if file and names:
+        raise click.UsageError("a plan is carried out as a whole: leave out --plan or the names")
     reviewed = _read_plan_file(file) if file else None
 
     screen = options.screen(first="Reading Vault and the swarm")
@@ -78,10 +94,18 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
     ):
         screen.is_ending = lambda: loop.ended
         plan, finished = loop.sync(
-            timeout, publishing.publish, apply_fields=apply_fields, reviewed=reviewed
+            timeout, publishing.publish, apply_fields=apply_fields, reviewed=reviewed, names=names
         )
         if finished:
             status.close(patience=TTL)  # no later cycle would write the status
+    leaves_work = not finished
+    if plan and names:
+        selection = Selection(configuration.desired, names)
+        for name in selection.without_condition(plan):
+            say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
+        plan = selection.part_of(plan, time.time())
+        # Another secret's slow rollout does not fail this one's pipeline.
+        finished = finished or (plan.finished and not loop.ended)
     conditions = plan.conditions if plan else ()
     holds = plan.holds if plan else ()
     if options.as_json:
@@ -90,8 +114,9 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
         print_status(conditions, console(), time.time(), holds=holds)
         if has_leases(conditions) and not loop.leader:
             print_leader(None, console(), time.time(), leased=True)
-    if not finished:
-        message = "Interrupted." if loop.ended else "Not finished in time."
+    if leaves_work:
+        message = "Other secrets are not finished in time." if finished else "Not finished in time."
+        message = "Interrupted." if loop.ended else message
         screen.conclude(left_over(screen.seen, message, planned=reviewed is not None))
     code = exit_code(plan) if plan else Exit.HELD
     sys.exit(code if finished else max(code, Exit.HELD))

@@ -25,6 +25,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from bridge.config import Configuration
+from bridge.decide.commands.selection import Selection
 from bridge.decide.next_cycle.cadence import (
     ELECTION,
     EventPace,
@@ -45,6 +46,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import words_of_vault
 from bridge.model.stored.requests import FIELDS, FieldsWish
+from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
@@ -77,6 +79,12 @@ class OtherConfiguration(BridgeError):
     """The leader is another bridge with a different configuration."""
 
     exit_code = Exit.HELD
+
+
+class UnknownSecret(BridgeError):
+    """A name is no secret of the configuration, of its trees or of a service's label."""
+
+    exit_code = Exit.USAGE
 
 
 class Loop:
@@ -329,10 +337,12 @@ class Loop:
         *,
         apply_fields: bool = False,
         reviewed: PlanFile | None = None,
+        names: Collection[str] = (),
     ) -> tuple[Plan, bool]:
         """Run cycles until nothing is left to do.
 
         Args:
+            names: The secrets to wait for; empty for all. A leader also finishes its rollouts.
             reviewed: A reviewed plan; changes outside it are not made.
             apply_fields: Request that the leader applies changed file fields at once.
             timeout: Seconds after which to return, even if work remains.
@@ -345,19 +355,23 @@ class Loop:
             SwarmError: The swarm gives no usable answer.
             OtherConfiguration: Work remains, and the leader's configuration differs.
             PlanDiffers: The changes that are due differ from the reviewed plan.
+            UnknownSecret: One of the names is unknown.
         """
         began = self._clock.boot()
         deadline = began + timeout if timeout is not None else None
+        selection = Selection(self._desired, names)
+        if not selection.has_only_entries:
+            _require_known(selection, *self.plan())  # before a rollout is started and abandoned
         if reviewed:
             self._restrict_to_reviewed(reviewed)
         with self.listening(), self._reconciler.watching(self._wakeup.ring):
             # Most of a timeout is left for the work that the first decision may find.
             self._reconciler.defer_next_decision(inf if timeout is None else timeout / 10)
             step = self._complete_step(vault=True)
-            if apply_fields and self._request_fields(step):
+            if apply_fields and self._request_fields(step, names):
                 step = self._complete_step()
             self._prompt_leader(step)
-            while not (step.plan.finished or self._cancellation.asked):
+            while not (self._is_finished(step, selection) or self._cancellation.asked):
                 self._require_same_configuration(step)
                 if progress:
                     progress(self._report(step, began))
@@ -370,7 +384,11 @@ class Loop:
                     step = self._step_with_retry(deadline)
         if progress:
             progress(self._report(step, began))
-        return step.plan, step.plan.finished
+        _require_known(selection, step.world, step.plan)  # its tree may have been unreadable
+        return step.plan, self._is_finished(step, selection)
+
+    def _is_finished(self, step: Step, selection: Selection) -> bool:
+        return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
     def _wait_for_first_read(self, step: Step, deadline: float | None) -> None:
         """Skip idle cycles while paths are unread, until a renewal or the deadline is due."""
@@ -419,12 +437,14 @@ class Loop:
                 " command runs",
             )
 
-    def _request_fields(self, step: Step) -> bool:
+    def _request_fields(self, step: Step, only: Collection[str]) -> bool:
         """Request that changed file fields are applied; return whether there are any.
 
         A leader with a different configuration would see no change, and drop the request.
         """
         names = {n.secret for n in step.plan.notices if n.reason == Reason.FIELDS_CHANGED}
+        if only:
+            names.intersection_update(only)
         if not names or not step.world.swarm.has_state:
             return False
         self._require_same_configuration(step)
@@ -483,3 +503,11 @@ class Loop:
     def _is_relevant(self, event: Event) -> bool:
         """Return whether an event should wake the loop; the leader's own heartbeats do not."""
         return not (self.leads and is_heartbeat(event, self._desired.instance))
+
+
+def _require_known(selection: Selection, world: World, plan: Plan) -> None:
+    """Raise ``UnknownSecret`` for the first selected name that is unknown."""
+    for name in selection.unknown(plan, world):
+        similar = nearest(name, (condition.name for condition in plan.conditions))
+        hint = f"did you mean {similar}?" if similar else "`vault-bridge status` lists them all"
+        raise UnknownSecret(f"there is no secret {name}", hint=hint)

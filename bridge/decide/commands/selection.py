@@ -1,0 +1,111 @@
+"""Narrows a plan to the secrets that ``sync NAME...`` waits and answers for."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+
+from bridge.decide.credentials.revoke import SOON
+from bridge.decide.inputs.trees import grow
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import concerns
+from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import State
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """Some secrets of a configuration.
+
+    Attributes:
+        names: Names of entries, or of secrets from trees and labels; empty for all secrets.
+    """
+
+    desired: Desired
+    names: Collection[str] = ()
+
+    @property
+    def has_only_entries(self) -> bool:
+        """Whether the configuration alone shows that each name is known."""
+        return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
+
+    def without_condition(self, plan: Plan) -> list[str]:
+        """Return the names on which a plan reports nothing, not even an error of their tree."""
+        reported = {condition.name for condition in plan.conditions}
+        return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
+
+    def unknown(self, plan: Plan, world: World) -> list[str]:
+        """Return the names that are no secret, and no path of a tree either."""
+        names = self.without_condition(plan)
+        if not names:
+            return []
+        grown = grow(self.desired, world, ())
+        return [name for name in names if not grown.has(name)]
+
+    def part_of(self, plan: Plan, now: float) -> Plan:
+        """Return the work, holds and conditions of these secrets, and those of the instance."""
+        if not self.names:
+            return plan
+        # A tree's hold concerns only the names that have no secret because of it.
+        subjects = {"", *self.names}
+        for name in set(self.names).difference(condition.name for condition in plan.conditions):
+            subjects.update(self._trees_of(name))
+
+        conditions = tuple(c for c in plan.conditions if c.name in subjects)
+        chains = (
+            chain
+            for chain in plan.chains
+            if any(not subjects.isdisjoint(concerns(action)[0]) for action in chain)
+        )
+        moving = plan.moving and _is_moving(plan, conditions)
+        is_retiring = plan.rolling and any(_is_retiring(c, now) for c in conditions)
+        return replace(
+            plan,
+            chains=tuple(chains),
+            holds=tuple(hold for hold in plan.holds if hold.secret in subjects),
+            conditions=conditions,
+            rolling=moving or is_retiring,
+            moving=moving,
+        )
+
+    def is_finished(self, plan: Plan, now: float, *, leads: bool) -> bool:
+        """Return whether ``sync`` may exit.
+
+        A leader works on all secrets, and no other bridge would judge the rollouts that it leaves.
+        It does not wait for the retries of other secrets.
+        """
+        if not self.part_of(plan, now).finished:
+            return False
+        if not leads or plan.finished:
+            return True
+        is_revoking = plan.rolling and not plan.moving
+        return not (plan.chains or is_revoking or _updates_services(plan, plan.conditions))
+
+    def _trees_of(self, name: str) -> Iterator[str]:
+        return (tree.name for tree in self.desired.trees if tree.may_name(name))
+
+
+def _is_moving(plan: Plan, conditions: Collection[Condition]) -> bool:
+    is_rolling = any(condition.state == State.ROLLING for condition in conditions)
+    return is_rolling or _updates_services(plan, conditions)
+
+
+def _updates_services(plan: Plan, conditions: Collection[Condition]) -> bool:
+    """Return whether a service waits for one of these secrets, is updated to it, or bakes."""
+    if any(service.is_rolling for condition in conditions for service in condition.services):
+        return True
+    # A failure or a hold may be shown instead, as during a rollback.
+    names = {condition.name for condition in conditions}
+    for rollout in plan.rollouts.values():
+        is_under_way = rollout.in_flight or rollout.baked_at is not None
+        if is_under_way and any(change.secret in names for change in rollout.changes):
+            return True
+    return False
+
+
+def _is_retiring(condition: Condition, now: float) -> bool:
+    """Return whether a former credential of a secret may be revoked or expire soon."""
+    former = (lease for lease in condition.leases if lease.version != condition.running_version)
+    return any(lease.next_at is None or lease.next_at <= now + SOON for lease in former)
