@@ -37,6 +37,7 @@ from bridge.model.vault.throttle import PAUSE, Throttle
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.counters import VAULT, Ending
 from bridge.servers.vault.answers import HttpError, Json, outage, without_statement
+from bridge.servers.vault.control_groups import HeldRequests, Wrapped, is_held
 from bridge.servers.vault.transport import base_url, connection_error, open_session
 
 __all__ = ["Answer", "Api", "Http", "HttpError", "Json", "RateLimit", "without_statement"]
@@ -75,6 +76,9 @@ _PROXY_RETRIES = (
     " `retry { num_retries = -1 }` in its `vault` block"
 )
 
+_WRAP_TTL = 5
+"""Seconds for which the answer to a renewal is wrapped behind a proxy."""
+
 _NEW_TOKEN = re.compile(r"auth/(token/create/.+|.+/login)")
 _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-accessor")
 _DATABASE_PATH = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+")
@@ -97,6 +101,7 @@ class RateLimit:
     Attributes:
         clock: Monotonic seconds.
         limited: API paths of the latest requests that met a rate limit.
+        held: The requests that a control group has held.
         index: ``X-Vault-Index`` of the latest write, and until when it is sent.
         proxied: Whether `vault proxy` or `vault agent` has answered.
         prefix_works: Whether Vault has understood a request below the address's path prefix.
@@ -111,6 +116,7 @@ class RateLimit:
         self._gap = 1.0 / max_rps
         self.clock = clock
         self.limited: deque[str] = deque(maxlen=16)
+        self.held = HeldRequests(clock)
         self.index = ("", 0.0)
         self.proxied = False
         self.prefix_works = False
@@ -301,6 +307,9 @@ class Http:
         parse: bool = True,
     ) -> Any:
         """Send a request. A ``write`` has the longer timeout, and is waited for after a stop."""
+        request = f"{method} {place}"
+        if (held := self._limit.held.recent_answer(request)) is not None:
+            raise Wrapped(held, prefix=self._prefix)
         headers = self._headers(place, token)
         if method == "patch":
             headers["Content-Type"] = "application/merge-patch+json"
@@ -310,8 +319,9 @@ class Http:
             if answer.status_code != HTTPStatus.TOO_MANY_REQUESTS:
                 self._limit.record_admitted(place)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
-                VAULT.add(Ending.DONE)
                 self._limit.prefix_works = True
+                self._raise_if_held(request, answer, headers)
+                VAULT.add(Ending.DONE)
                 return self._parse_success(answer, place, write=write, parse=parse)
             refused = HttpError(answer, _json_or_none(answer), json, prefix=self._prefix)
             VAULT.add(Ending.UNAVAILABLE if refused.passes else Ending.REFUSED)
@@ -323,6 +333,15 @@ class Http:
             elif not (refused.rate_limited and self._limit.slow_down(place, refused.retry_after)):
                 raise self._error_for(refused, place, write=write)
 
+    def _raise_if_held(
+        self, request: str, answer: requests.Response, headers: dict[str, str]
+    ) -> None:
+        if is_held(answer, _WRAP_TTL if "X-Vault-Wrap-TTL" in headers else 0):
+            VAULT.add(Ending.REFUSED)
+            self._limit.held.record(request, answer)
+            raise Wrapped(answer, prefix=self._prefix)
+        self._limit.held.forget(request)
+
     def _headers(self, api_path: str, token: str) -> dict[str, str]:
         headers = {"X-Vault-Token": token} if token else {}
         if self._settings.namespace:
@@ -332,7 +351,7 @@ class Http:
             headers["X-Vault-Index"] = index
         if self._limit.proxied and api_path in _RENEWALS:
             # A proxy that sees a renewal keeps renewing, and would undo the shortening of a lease.
-            headers["X-Vault-Wrap-TTL"] = "5s"
+            headers["X-Vault-Wrap-TTL"] = f"{_WRAP_TTL}s"
         return headers
 
     def _parse_success(
