@@ -1,5 +1,6 @@
 #!/bin/sh
 # install.sh IMAGE: puts that image's launcher into the PATH, so that `vault-bridge init` can run.
+# install.sh --check: only checks that this machine suits it, before the image is built.
 set -eu
 image=$1
 folder=/etc/vault-bridge
@@ -7,10 +8,19 @@ launcher=$folder/vault-bridge
 link=/usr/local/bin/vault-bridge
 
 fail() { echo "Error: $1" >&2; exit 2; }
+is_snap() {
+  case $(command -v docker) in /snap/* | */snapd/snap/*) return 0 ;; esac
+  case $(docker info --format '{{.DockerRootDir}}' 2>/dev/null) in /var/snap/*) return 0 ;; esac
+  return 1
+}
+! is_snap || fail "this Docker is the snap, which refuses \`no-new-privileges\` and files outside \$HOME, such as $folder.
+The bridge needs both. Use a manager with Docker from the package docker.io or docker-ce.
+Removing the snap deletes this node's containers, volumes and swarm state, so add such a manager first."
 [ "$(id -u)" = 0 ] || fail "this writes $launcher and $link: run it as root"
 if [ -e "$link" ] && [ "$(readlink -f "$link")" != "$(readlink -f "$launcher")" ]; then
   fail "$link belongs to another installation: use that one, or remove it and repeat this"
 fi
+[ "$image" != --check ] || exit 0
 
 if [ -e "$launcher" ] && [ -e "$folder/bridge.yml" ]; then
   # Only this launcher knows the stack's name. `deploy` updates it together with the bridge.

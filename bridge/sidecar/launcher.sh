@@ -32,7 +32,7 @@ engine=${DOCKER_HOST:-$(docker context inspect --format '{{.Endpoints.docker.Hos
 socket=${engine#unix://}
 remote=''
 [ "$socket" != "$engine" ] || remote=yes
-[ -n "$remote" ] || [ -w "$socket" ] || fail 4 "cannot use $socket: start Docker, or use sudo"
+[ -n "$remote" ] || [ -w "$socket" ] || fail 4 "cannot use $socket: start Docker, or use \`sudo -E\`, which keeps your VAULT_* variables"
 running() { docker ps -q -f status=running -f "label=com.docker.swarm.service.name=$1"; }
 bridges() { running "${stack}_bridge"; }
 deployed() {
@@ -174,7 +174,7 @@ case $subcommand in
   run) fail 2 "the stack runs the bridge: use \`vault-bridge deploy\`" ;;
   health) [ -z "$bridge" ] || exec docker exec "$bridge" vault-bridge "$@" ;;
   init | wait | list | 'adopt --copy')  # these use the operator's own access to Vault
-    pass $(variables '^(VAULT_|BAO_|(HTTPS?|NO)_PROXY$|(https?|no)_proxy$)') HOME
+    pass $(variables '^(VAULT_|BAO_|(HTTPS?|NO)_PROXY$|(https?|no)_proxy$)') HOME SUDO_USER
     for each in $(values @vault_files@) "${HOME:-}/.vault-token" "${HOME:-}/.vault" "${HOME:-}/.bao"; do
       share "$each"
     done

@@ -34,7 +34,7 @@ def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
     variables = VaultVariables.of_operator(environ, prefer_agent=True)
     address_variable = variables.variable_for("address")
     if address_variable is None:
-        raise click.UsageError("set $VAULT_ADDR to Vault's address")
+        raise click.UsageError(with_sudo_hint("set $VAULT_ADDR to Vault's address", environ))
     settings = vault_from_environment(environ)
     for message in filter(None, (*variables.ignored(), ignored_proxy(variables, settings.address))):
         say(f"Note: {message}.", err=True)
@@ -70,7 +70,18 @@ def find_token(environ: Mapping[str, str], tool: str = "vault") -> str:
         hint += "; $BAO_TOKEN and $BAO_TOKEN_PATH count only with $BAO_ADDR and without $VAULT_ADDR"
     if token:  # a damaged token is an error, and no reason to act with an agent's rights
         raise LoginRefused(f"no token in {origin}", hint=hint)
-    raise _NoToken(f"no token in {origin}", hint=hint)
+    raise _NoToken(f"no token in {origin}", hint=with_sudo_hint(hint, environ))
+
+
+def with_sudo_hint(advice: str, environ: Mapping[str, str]) -> str:
+    """Return the advice on a missing variable, with its likely cause under ``sudo``."""
+    if not environ.get("SUDO_USER"):
+        return advice
+    # Not `--preserve-env=VAULT_TOKEN`, which writes the token to sudo's log.
+    return (
+        f"{advice}. `sudo` drops your VAULT_* and BAO_* variables: use `sudo -E`, or set them in a"
+        " root shell (`sudo -i`)"
+    )
 
 
 def _stored_token(environ: Mapping[str, str], tool: str) -> tuple[str, str]:
