@@ -66,8 +66,8 @@ def test_a_value_in_kv(lab):
     assert "FieldMissing" in output
     assert "Timed out" not in output
 
-    (lab.folder / "fields.json").write_text('{"password": "second", "user": "shop"}')
-    as_user(lab, re.search("`(vault kv put .*?)`", output)[1])
+    (lab.folder / "fields.json").write_text('{"user": "shop"}')
+    as_user(lab, re.search("`(vault kv patch .*?)`", output)[1])
     assert "may be revoked" in wait(lab, "db", "--version 3")
     assert json.loads(wait(lab, "db", "--json 2>/dev/null"))["may_revoke"] == ["v1"]
 

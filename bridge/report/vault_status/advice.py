@@ -172,7 +172,9 @@ class VaultReader:
                 text = sentence(Step(_PIPELINE, when=step.when))
                 return f"{text}: it writes a new lease to {source}"
             case Write(corrects):
-                text = sentence(step, f"{_kv_cli('put', source)} @fields.json")
+                # `put` would drop the path's other fields, and `patch` needs a current version.
+                command = "put" if _lacks_current_version(self.condition) else "patch"
+                text = sentence(step, f"{_kv_cli(command, source)} @fields.json")
                 if corrects and self.good:
                     restore = _kv_cli("rollback", source, f"-version={self.good}")
                     good = self.condition.name_of(self.good)
@@ -216,6 +218,11 @@ def _cause_of_steps(condition: Condition, gates: list[Reason]) -> Reason | None:
     if condition.state == State.ROLLING:
         return None
     return Reason.OVERDUE if condition.overdue else condition.reason
+
+
+def _lacks_current_version(condition: Condition) -> bool:
+    reasons = {condition.reason, condition.cause, condition.innermost}
+    return not reasons.isdisjoint((Reason.PATH_MISSING, Reason.NO_VERSION, Reason.VERSION_DELETED))
 
 
 def _only_shows(step: Step) -> bool:

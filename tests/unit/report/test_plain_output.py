@@ -81,7 +81,7 @@ def test_wait_prints_one_step_to_a_line():
     goal = Goal(status.source, Version(2, created(2)), Version(2, created(2)))
     verdict = verdict_of(status, goal.wanted, goal.current)
     lines = list(conclusion(goal, {("paris", "db"): verdict}))
-    (write,) = (line for line in lines if "vault kv put" in line)
+    (write,) = (line for line in lines if "vault kv patch" in line)
     (retry,) = (line for line in lines if "vault-bridge retry" in line)
     assert write != retry
 
