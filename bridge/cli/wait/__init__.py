@@ -84,14 +84,15 @@ def wait(
     """Wait until all swarms run a version of a path; needs only Vault.
 
     It reads what bridges with `vault.status` write. Address and token are found as the `vault`
-    command finds them. For a database credential, name the path of its `lease.rotate_on`.
+    command finds them, and a short token is renewed if Vault allows it. For a database credential,
+    name the path of its `lease.rotate_on`.
 
     With `--until unused` it names each former version whose value may be revoked. Before you revoke
     one, pass the number that your write has printed as `--version`.
 
     Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
-    time, or nothing mirrors the path. 4: Vault or a bridge is unavailable, or the status cannot be
-    read.
+    time, or nothing mirrors the path. 4: Vault or a bridge is unavailable, the status cannot be
+    read, or the token has expired.
     """
     from bridge.cli.wait.environment import connect
     from bridge.cli.wait.follow import (
@@ -103,18 +104,20 @@ def wait(
         old_write_warning,
     )
     from bridge.cli.wait.reader import Reader
+    from bridge.cli.wait.token import UsersToken
     from bridge.runtime.clock import boot_clock
 
     with connect(os.environ) as vault:
+        token = UsersToken(vault)
         reader = Reader(vault, path, prefixes, instances, lambda line: say(line, err=True))
         goal = reader.goal(version, until_unused=until == "unused")
         started = boot_clock()
         where = " and ".join(reader.prefixes)
-        if warning := old_write_warning(goal):
+        for warning in filter(None, (old_write_warning(goal), token.warning(timeout))):
             say(warning, err=True)
         say(f"Waiting for {goal.subject}. The bridge reports at {where}.", err=True)
         verdicts = follow(
-            lambda: reader.poll(goal),
+            lambda: token.poll(lambda: reader.poll(goal)),
             timeout,
             lambda line: say(line, err=True),
             outlasts_rollouts=has_default_timeout(),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from math import inf
 
 from bridge import encode
@@ -65,11 +65,12 @@ def follow(
         is_decided = _is_decided(verdicts, final)
         for key, verdict in verdicts.items():
             lasted = now - since[key, verdict.result]
-            if shown.get(key) != verdict.message and _is_progress(
-                verdict, lasted, is_last=is_decided
-            ):
-                shown[key] = verdict.message
-                show(_line(key, verdict))
+            line = _line(key, verdict)
+            if verdict.at_first and not final[key]:
+                line = _line(key, replace(verdict, message=verdict.at_first))
+            if shown.get(key) != line and _is_progress(verdict, lasted, is_last=is_decided):
+                shown[key] = line
+                show(line)
         if is_decided:
             return verdicts
         if now >= deadline:
@@ -170,9 +171,14 @@ def old_write_warning(goal: Goal, waited: float = 0.0) -> str:
     if goal.is_recent:
         return ""
     write = f"The request at {goal.path}" if goal.is_request else goal.subject
+    warning = f"{write} is not recent: it was written {_when_written(goal, waited)}."
+    if goal.current not in (None, goal.wanted):
+        return warning  # the path has a later write
+    # The conclusion may free an older value, so this names the one that is not free.
+    value = "the credential in use" if goal.is_request else f"the value of v{goal.wanted.version}"
     return (
-        f"{write} is not recent: it was written {_when_written(goal, waited)}. If you have just"
-        " written one, it has failed or gone to another path: then revoke nothing."
+        f"{warning} If you have just tried to replace it, that write has failed or gone to another"
+        f" path, and {value} must stay valid."
     )
 
 

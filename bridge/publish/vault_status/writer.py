@@ -147,6 +147,7 @@ class Writer:
         self._unannotated: dict[Source, object] = {}
         self._patched: dict[Source, tuple[str, float]] = {}
         self._sent_heartbeat: Heartbeat | None = None
+        self._has_resigned_failing = False
         self._stored_heartbeat = Stored()
         self._heartbeat_due = self._conflict_until = 0.0
         self._heartbeats, self._documents, self._removals = (_Backlog[str](clock) for _ in range(3))
@@ -194,8 +195,11 @@ class Writer:
 
     def resign(self, state: str, message: str) -> None:
         """Withdraw the heartbeat, unless another bridge has written one since."""
-        if self._sent_heartbeat is None:
+        # `deploy` may stop the engine's proxy just before the bridge. That error must not stay.
+        stops_after_error = self._has_resigned_failing and state == "Stopped"
+        if self._sent_heartbeat is None and not stops_after_error:
             return
+        self._has_resigned_failing = state == "Failing"
         heartbeat = replace(self._heartbeat(), state=state, message=message)
         self._sent_heartbeat = None
         with suppress(VaultError):  # then it expires
@@ -216,6 +220,7 @@ class Writer:
             deadline=timestamp(outage.deadline) if outage.deadline else None,
         )
         self._sent_heartbeat = None
+        self._has_resigned_failing = False  # the deadline outlasts this bridge
         path = self._folder + HEARTBEAT
         with suppress(VaultError):  # the next failed cycle tries again
             stored = self._store.read(path)

@@ -36,6 +36,12 @@ LEEWAY = 15.0
 RECENT = 300.0
 """Seconds after which a version is probably not the one that the user believes to have written."""
 
+_RESTARTING = {
+    "Stopped": "the bridge has just stopped, and is probably restarting",
+    "Failing": "the bridge has just been interrupted, as when `deploy` restarts it",
+}
+"""The words for a heartbeat's state while it is new. `deploy` also restarts the engine's proxy."""
+
 
 class Result(StrEnum):
     """The result for one secret or one instance."""
@@ -76,6 +82,7 @@ class Verdict:
         is_imminent: Whether another verdict usually follows within moments.
         advances: Whether a service rolls, bakes, or waits for its turn.
         steps: ``to_do`` with each step as a line; empty if it is not split.
+        at_first: The progress to show in place of ``message`` until the result has lasted.
     """
 
     result: Result
@@ -91,6 +98,7 @@ class Verdict:
     is_imminent: bool = field(default=False, kw_only=True)
     advances: bool = field(default=False, kw_only=True, compare=False)
     steps: tuple[str, ...] = field(default=(), kw_only=True)
+    at_first: str = field(default="", kw_only=True, compare=False)
 
 
 UPDATING = Verdict(
@@ -190,7 +198,10 @@ def judge_absence(instance: Instance) -> Verdict | None:
     late = instance.age - heartbeat.interval - LEEWAY
     if heartbeat.state != "Running":
         to_do = "" if heartbeat.state == "Conflict" else _retirement_advice(instance)
-        return Verdict(Result.AWAY, f"{heartbeat.state}: {heartbeat.message}", to_do, instance.age)
+        message = f"{heartbeat.state}: {heartbeat.message}"
+        # A deadline means that credentials are at risk, which is no news to hold back.
+        at_first = "" if heartbeat.deadline else _RESTARTING.get(heartbeat.state, "")
+        return Verdict(Result.AWAY, message, to_do, instance.age, at_first=at_first)
     if late > 0:
         message = f"no heartbeat from {heartbeat.host} for {largest_unit(instance.age)}"
         return Verdict(Result.AWAY, message, _retirement_advice(instance), late)
