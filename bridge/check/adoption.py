@@ -12,8 +12,8 @@ from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import SwarmView
-from bridge.report.hand_made import with_file_warning
 
 
 def hold_message(
@@ -44,4 +44,6 @@ def hold_message(
         f" ({hold.reason}): if that is a version of {secret.name}, {step};"
         " otherwise give another `target`, or remove the service from `services`"
     )
-    return with_file_warning(message, view.secret_by_id.get(hand_made[0].secret_id))
+    docker_secret = view.secret_by_id.get(hand_made[0].secret_id)
+    warning = file_warning(docker_secret) if docker_secret else None
+    return f"{message}. But first edit the stack: {warning}" if warning else message

@@ -16,11 +16,13 @@ from bridge.check.jobs import check_jobs, check_kind, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.check.vault_service import check_vault_services
+from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault
 from bridge.decide.inputs.resolve import resolve
 from bridge.decide.rollout.situations.jobs import advice_for_held
 from bridge.decide.services.files import files_of
 from bridge.decide.services.workers import seems_a_worker
+from bridge.decide.status.hand_made import report_hand_made
 from bridge.decide.versions.target import missing_service
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
 from bridge.model.advice.table import USUAL_STEPS
@@ -29,6 +31,7 @@ from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.settings import Settings
 from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
@@ -41,7 +44,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import look_at_swarm
-from bridge.report.hand_made import unrotated
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.setup.advice import advice, writable_mounts, wrong_value_advice
@@ -104,7 +106,7 @@ def check_swarm(
     yield from _check_services(
         _with_referrers(resolved.desired, view), view, services, images, nodes, on_host_network
     )
-    yield from _check_hand_made(resolved.desired, view)
+    yield from _check_hand_made(Context(resolved.desired, World(vault, view), Memory(), now))
     yield from check_asked(desired, resolved.holds)
 
 
@@ -131,10 +133,12 @@ def _check_task_history(info: Json | None) -> Iterator[Finding]:
         yield Finding(Level.WARNING, "docker", message)
 
 
-def _check_hand_made(desired: Desired, view: SwarmView) -> Iterator[Finding]:
-    for each in unrotated(desired.secrets, view):
-        for service in each.services:
-            yield Finding(Level.WARNING, service, each.message)
+def _check_hand_made(context: Context) -> Iterator[Finding]:
+    reports = report_hand_made(context.hand_made, context.instance, context.swarm)
+    for report in (*reports.holds, *reports.notices):
+        # Only a warning, since pipelines run `check` before the deploy that cures it.
+        steps = in_words(report.steps, report.secret, report.service)
+        yield Finding(Level.WARNING, report.service, f"{report.message}: {steps}")
 
 
 def check_asked(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import closing
 from typing import IO, TYPE_CHECKING, Any
 
@@ -17,7 +17,8 @@ from bridge.errors import BridgeError, Exit, NotGranted, VaultRefused
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.model.configuration.desired import DesiredSecret
+    from bridge.model.configuration.desired import Desired, DesiredSecret
+    from bridge.model.stored.docker_secret import DockerSecret
     from bridge.model.swarm.view import SwarmView
     from bridge.operate.adopt import Compared
     from bridge.servers.swarm import Swarm
@@ -71,13 +72,17 @@ def adopt(
     copy: bool = False,
     archives: IO[bytes] | None = None,
 ) -> None:
-    """Take over Docker secrets that were made by hand, without rolling a service.
+    """Take over Docker secrets that were made by hand.
 
     Without NAME it looks at all secrets of the configuration. It compares each hand-made NAME_vN
     with the versions in Vault. The engine does that without revealing the value. A Docker secret
     with the content of a version becomes that version. A secret that matches no version is never
     removed, and `rollback NAME --to DOCKER_SECRET` returns to it. The exception is one with the
     name of an `alias`, which the first switch replaces.
+
+    That restarts no service, unless the secret has several files or a lease. Such a secret only
+    takes over the names of its aliases, and their services are restarted with Vault's value. The
+    command names those services, also with `--dry-run`.
 
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.
@@ -91,6 +96,7 @@ def adopt(
     the next step.
     """
     from bridge.cli.adopt_locate import print_locations
+    from bridge.observe.swarm.read import look_at_swarm
     from bridge.operate.follow import follow
     from bridge.operate.requests import Operator
     from bridge.runtime.processes import this_account
@@ -106,7 +112,10 @@ def adopt(
         print_locations(configuration, names, as_json=options.as_json)
         return
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        adoptable, refused = _find_adoptable(configuration, names, swarm, patterns, options.config)
+        view = look_at_swarm(swarm, configuration.desired.instance, time.time())
+        adoptable, refused = _find_adoptable(
+            configuration, names, swarm, view, patterns=patterns, config=options.config
+        )
         if not options.as_json:
             _print_comparisons(adoptable)
         is_requested = bool(adoptable) and not dry_run
@@ -115,6 +124,7 @@ def adopt(
             summary = operator.adopt(
                 {n: [e.adopted for e in comparisons] for n, comparisons in adoptable.items()},
                 reason,
+                restarts=_restarted_services(configuration.desired, adoptable, view),
             )
             print_progress = _print_nothing if options.as_json else say
             print_progress(summary)
@@ -180,29 +190,26 @@ def _find_adoptable(
     configuration: Configuration,
     names: tuple[str, ...],
     swarm: Swarm,
+    view: SwarmView,
+    *,
     patterns: tuple[str, ...],
     config: str,
 ) -> tuple[dict[str, tuple[Compared, ...]], dict[str, str]]:
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
     from bridge.cli.adopt_entry import guards_refusal
     from bridge.cli.launched import stack_has_guard
+    from bridge.model.configuration.hand_made_names import owners_of
     from bridge.model.swarm.engine_rights import GUARDED
-    from bridge.observe.swarm.read import look_at_swarm
     from bridge.operate.adopt import CannotAdopt, compare, secrets_of
     from bridge.servers.vault import Vault
 
     desired, now = configuration.desired, time.time()
     adoptable: dict[str, tuple[Compared, ...]] = {}
     refused: dict[str, str] = {}
-    view = look_at_swarm(swarm, desired.instance, now)
     is_guarded = GUARDED in swarm.version() or stack_has_guard()
     with closing(Vault.for_command(configuration.settings.vault)) as vault:
         secrets = secrets_of(desired, names, vault, view, now)
-        owners = {
-            n: secret.name
-            for secret in secrets.values()
-            for n in (secret.name, *secret.former_names)
-        }
+        owners = owners_of(secrets.values())
         for name in names or secrets:
             if name not in secrets:
                 refused[name] = "it is not in the configuration: add it there first"
@@ -232,8 +239,9 @@ def _find_adoptable(
                 adoptable[name] = comparisons
             elif names:
                 refused[name] = _why_nothing_is_adopted(secrets[name], view, is_guarded=is_guarded)
-            elif notice := _replacement_notice(secrets[name], view):
-                say(notice, err=True)
+            elif why := _why_not_adopted(secrets[name], view):
+                in_use = ", ".join(each.name for each in _never_adopted(secrets[name], view))
+                say(f"Not adopted: {in_use}. {why}.", err=True)
     return adoptable, refused
 
 
@@ -246,10 +254,8 @@ def _refusal_text(error: BridgeError) -> str:
 
 
 def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarded: bool) -> str:
-    from bridge.decide.versions.adoption import never_adopted
-
-    if _replacement_notice(secret, view):
-        return never_adopted(secret)
+    if why := _why_not_adopted(secret, view):
+        return why
     name = secret.name
     finder = "`adopt_names` in its entry" if is_guarded else "--pattern"
     return (
@@ -257,24 +263,63 @@ def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarde
     )
 
 
-def _replacement_notice(secret: DesiredSecret, view: SwarmView) -> str | None:
-    """Name the hand-made files in use that a secret cannot adopt; None if there are none."""
+def _never_adopted(secret: DesiredSecret, view: SwarmView) -> list[DockerSecret]:
+    """Return the hand-made Docker secrets in use of a secret that cannot adopt any."""
     from bridge.decide.versions.adoption import never_adopted
     from bridge.operate.locate import hand_made_in_use
 
-    why = never_adopted(secret)
-    if not why:
+    if not never_adopted(secret):
+        return []
+    return [docker for file in secret.names for docker in hand_made_in_use(secret, file, view)]
+
+
+def _users_of_never_adopted(secret: DesiredSecret, view: SwarmView) -> tuple[set[str], set[str]]:
+    """Return the services of those Docker secrets that the entry lists, and the others."""
+    users: set[str] = set()
+    for docker in _never_adopted(secret, view):
+        users.update(service.name for service in view.services_by_secret[docker.id])
+    listed = {mapping.service for mapping in secret.services}
+    return users & listed, users - listed
+
+
+def _why_not_adopted(secret: DesiredSecret, view: SwarmView) -> str | None:
+    """Say what becomes of the services whose Docker secrets cannot be adopted; None without any."""
+    from bridge.decide.versions.adoption import never_adopted
+
+    listed, unlisted = _users_of_never_adopted(secret, view)
+    if not (listed or unlisted):
         return None
-    names = [d.name for file in secret.names for d in hand_made_in_use(secret, file, view)]
-    if not names:
-        return None
-    notice = f"Not adopted: {', '.join(names)}. {why}, which restarts them."
-    if not secret.services:
-        notice += (
-            " Its entry lists no service, so let the stack files name its aliases:"
-            " docs/how-to/several-files.md#replace-hand-made-files"
-        )
-    return notice
+    sentences = [never_adopted(secret)]
+    if listed:
+        sentences.append(_restart_sentence(listed))
+    if unlisted:
+        until = f"you list the service below `secrets.{secret.name}.services`"
+        if secret.aliases:
+            aliases = " and ".join(name for _, name in secret.aliases)
+            until = (
+                f"the stack's file names {aliases} instead:"
+                " docs/how-to/several-files.md#replace-hand-made-files"
+            )
+        sentences.append(f"Nothing changes in {', '.join(sorted(unlisted))} until {until}")
+    return ". ".join(sentences)
+
+
+def _restarted_services(
+    desired: Desired, adoptable: Mapping[str, tuple[Compared, ...]], view: SwarmView
+) -> set[str]:
+    """Return the services in which Vault's value replaces a Docker secret that is no version."""
+    names: set[str] = set()
+    for comparisons in adoptable.values():
+        names.update(name for each in comparisons if each.only_alias for name in each.services)
+    for secret in desired.secrets:
+        listed, _ = _users_of_never_adopted(secret, view)
+        names |= listed
+    return names
+
+
+def _restart_sentence(services: Iterable[str]) -> str:
+    names = ", ".join(sorted(services))
+    return f"The bridge restarts {names} with Vault's value, as soon as it runs with this entry"
 
 
 def _print_comparisons(adoptable: Mapping[str, tuple[Compared, ...]]) -> None:
@@ -293,7 +338,8 @@ def _print_comparisons(adoptable: Mapping[str, tuple[Compared, ...]]) -> None:
 def _describe(name: str, compared: Compared) -> str:
     """Describe the effect of adopting a Docker secret, and name the services that use it."""
     if compared.only_alias:
-        return "becomes the alias. Its value is lost once services run on a version from Vault."
+        restart = f" {_restart_sentence(compared.services)}." if compared.services else ""
+        return f"becomes the alias.{restart} Its own value is lost then."
     if compared.equal:
         description = f"matches version {compared.equal.version} in Vault" + (
             ", the current one" if compared.current else ""

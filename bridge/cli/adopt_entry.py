@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from bridge.config.include import read_whole
-from bridge.decide.versions.adoption import made_for, never_adopted
+from bridge.decide.versions.adoption import adoptable_for, never_adopted
 from bridge.encode.yaml import inline
 from bridge.guard.rules import Rules
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -38,13 +38,8 @@ def guards_refusal(
     if never_adopted(secret):
         return None  # only its aliases are handed over, which the guard allows
     rules = Rules(desired, max_versions=0)
-    further = (*patterns, *secret.adopt_names, *(alias for _, alias in secret.aliases))
-    refused = sorted(
-        hand_made.name
-        for hand_made in made_for(desired.instance, secret.name, further, view)
-        if owners.get(hand_made.name, secret.name) == secret.name
-        and not rules.may_adopt(secret.name, hand_made)
-    )
+    hand_made = adoptable_for(secret, desired.instance, view, patterns=patterns, owners=owners)
+    refused = sorted(each.name for each in hand_made if not rules.may_adopt(secret.name, each))
     if not refused:
         return None
     adopt_names = [*secret.adopt_names, *refused]

@@ -167,6 +167,8 @@ def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
         yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
         yield "Keep the keys that it has, since a key is the file's default name in the container:"
         yield from (_declaration(key, alias, stack) for key, alias in result.edits.items())
+    if result.edits and stack.is_running:  # the swarm does not know the file's version
+        yield "If the file's version is below 3.5, write `{external: {name: ALIAS}}` instead."
     if stack.is_running:
         yield "A service without a stack file needs no edit."
         yield "The steps: docs/how-to/from-hand-rotation.md"

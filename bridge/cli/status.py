@@ -236,7 +236,6 @@ def _print_text(
     observation: _Observation, name: str, out: Console, *, wide: bool, whole: bool
 ) -> None:
     from bridge.decide.inputs.inferred import with_mirrored
-    from bridge.report.hand_made import unrotated_lines
     from bridge.report.status.guesses import guess_lines
     from bridge.report.status.one_secret import print_one
     from bridge.report.status.origin import (
@@ -267,9 +266,6 @@ def _print_text(
         )
     else:
         print_status(conditions, out, now, holds=result.plan.holds, wide=wide, whole=whole)
-    secrets = (secret for secret in observation.desired.secrets if name in ("", secret.name))
-    for line in unrotated_lines(secrets, observation.view):
-        print_words(line, out)
     for line in guess_lines(conditions, observation.desired, observation.view):
         print_words(line, out)
     for line in request_lines(observation.requests, name, now):

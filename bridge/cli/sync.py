@@ -67,7 +67,7 @@ def sync(
         from bridge.publish import Publishing
         from bridge.publish.vault_status import VaultStatus
         from bridge.report.instance_holds import instance_holds_json
-        from bridge.report.status.exits import exit_code
+        from bridge.report.status.exits import sync_exit_code
         from bridge.report.status.origin import has_leases, print_leader
         from bridge.report.status.table import print_status, status_json
         from bridge.report.terminal.progress import left_over
@@ -118,7 +118,7 @@ def sync(
         message = "Other secrets are not finished in time." if finished else "Not finished in time."
         message = "Interrupted." if loop.ended else message
         screen.conclude(left_over(screen.seen, message, planned=reviewed is not None))
-    code = exit_code(plan) if plan else Exit.HELD
+    code = sync_exit_code(plan) if plan else Exit.HELD
     sys.exit(code if finished else max(code, Exit.HELD))
 
 

@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from bridge.decide.hand_made import HandMadeSecret, find_hand_made
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, action_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 
@@ -74,14 +75,23 @@ class Context:
         return by_name
 
     @cached_property
-    def _sources_with_hand_made(self) -> frozenset[Source]:
-        secrets = filter(self.swarm.hand_made_versions, self.desired.secrets)
-        return frozenset(secret.source for secret in secrets)
+    def hand_made(self) -> tuple[HandMadeSecret, ...]:
+        """The hand-made Docker secrets that may hold a former value of any secret."""
+        return tuple(find_hand_made(self.desired.secrets, self.unmapped, self.swarm))
+
+    @cached_property
+    def _hand_made_by_source(self) -> Mapping[Source, tuple[HandMadeSecret, ...]]:
+        return grouped((source, each) for each in self.hand_made for source in each.sources)
+
+    def hand_made_of(self, source: Source) -> tuple[HandMadeSecret, ...]:
+        """Return the hand-made Docker secrets of all secrets of a path."""
+        by_source = self._hand_made_by_source
+        # Most swarms have none, and a hash has its cost.
+        return by_source.get(source, ()) if by_source else ()
 
     def has_hand_made(self, source: Source) -> bool:
-        """Return whether any secret of a path has a hand-made Docker secret in use."""
-        sources = self._sources_with_hand_made
-        return bool(sources) and source in sources  # most swarms have none, and a hash has its cost
+        """Return whether a hand-made Docker secret may hold a former value of a path."""
+        return bool(self.hand_made_of(source))
 
     @property
     def swarm(self) -> SwarmView:

@@ -23,6 +23,7 @@ from bridge.decide.decision import Decision, total
 from bridge.decide.inputs.resolve import Asked, resolved
 from bridge.decide.rollout.step import Services, move_services
 from bridge.decide.rollout.upkeep import keep_up
+from bridge.decide.status.hand_made import report_hand_made
 from bridge.decide.status.summary import summarise
 from bridge.decide.versions.choose import Versions, choose_versions, find_targets
 from bridge.decide.versions.operators import carry_out_wishes
@@ -84,6 +85,7 @@ def decide_in_steps(desired: Desired | Asked, world: World, memory: Memory, now:
     decided = total((aliases, stale, *steps, Decision(holds=context.unmet)))
     deadlines = deadlines_of(generations, decided, context)
     decided += alarms_of(deadlines, decided, context)
+    decided += report_hand_made(context.hand_made, context.instance, context.swarm)
     return Decided(
         plan=summarise(
             decided,

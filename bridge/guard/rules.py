@@ -7,13 +7,13 @@ configured ones. Each ``check`` raises ``Refused``.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from fnmatch import fnmatchcase
 from typing import Any
 
 from bridge.decide.versions.adoption import never_adopted
 from bridge.guard.refusals import Outdated, Refused, Rule
 from bridge.guard.requests import count_in, reference_in, references_in
 from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, is_granted
+from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.leadership import lease_config_name
 from bridge.model.stored.alias import labels_of_others, read_others, write_others
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
@@ -33,7 +33,6 @@ from bridge.model.versions.labels import (
     read_by_name,
 )
 from bridge.model.versions.names import (
-    is_hand_made,
     is_valid_name,
     is_version_name,
     state_config_name,
@@ -163,8 +162,8 @@ class Rules:
             return False
         if any(present.name == alias for _, alias in secret.aliases):
             return True
-        is_listed = any(fnmatchcase(present.name, each) for each in secret.adopt_names)
-        return (is_listed or is_hand_made(secret.name, present.name)) and not never_adopted(secret)
+        match = match_name(secret, present.name)
+        return match is not None and match.is_adoptable and not never_adopted(secret)
 
     def _not_adoptable(self, present: DockerSecret) -> Refused:
         remedy = "to adopt it, name it in `adopt_names` of an entry below `secrets`"

@@ -187,6 +187,7 @@ class Reason(StrEnum):
     TEMPLATING_ENDS = "TemplatingEnds", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     WOULD_RERUN = "WouldRerun", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
     KIND_UNKNOWN = "KindUnknown", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.APART
+    HAND_MADE_IN_USE = "HandMadeInUse", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.APART
     SWARM_REFUSED = "SwarmRefused", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     TRYING_AGAIN = "TryingAgain", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     UNMAPPED = "Unmapped", Family.UNMAPPED, Owner.BRIDGE, Alert.NO, Expiry.STAYS

@@ -11,7 +11,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.inputs.trees import grow
-from bridge.decide.versions.adoption import hand_made_aliases, in_the_way, made_for, never_adopted
+from bridge.decide.versions.adoption import (
+    adoptable_for,
+    hand_made_aliases,
+    in_the_way,
+    never_adopted,
+)
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.flaws import flaws_of, warning_of
@@ -135,13 +140,7 @@ def compare(
     if never_adopted(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
         return tuple(_as_alias(docker, view) for _, docker in aliases)
     alias_names = [name for _, name in secret.aliases]
-    further = (*patterns, *secret.adopt_names, *alias_names)
-    named = made_for(instance, secret.name, further, view)
-    hand_made = [
-        docker_secret
-        for docker_secret in named
-        if (owners or {}).get(docker_secret.name, secret.name) == secret.name
-    ]
+    hand_made = adoptable_for(secret, instance, view, patterns=patterns, owners=owners or {})
     if not hand_made:
         return ()
     refusal = never_adopted(secret) or in_the_way(

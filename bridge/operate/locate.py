@@ -8,13 +8,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 
 from bridge.model.configuration.desired import Content, Decode, Desired, DesiredSecret, Format
+from bridge.model.configuration.hand_made_names import is_of_another, match_name, owners_of
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import place_of
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.names import is_hand_made
 
 
 @dataclass(frozen=True, order=True, slots=True)
@@ -58,14 +57,13 @@ def values_in_use(
     desired: Desired, view: SwarmView, node_names: Mapping[str, str], this_node: str, namespace: str
 ) -> Iterator[ValueInUse]:
     """Yield each file of the KV entries for which a service has a hand-made Docker secret."""
-    # With an entry `db_v2`, the Docker secret of that name is no version of `db`.
-    owners = {name: secret.name for secret in desired.secrets for name in secret.known_as}
+    owners = owners_of(desired.secrets)
     for secret in desired.secrets:
         if secret.kind != "kv":
             continue
         for file in secret.names:
             for docker in hand_made_in_use(secret, file, view):
-                if owners.get(docker.name, secret.name) != secret.name:
+                if is_of_another(secret, docker.name, owners):
                     continue
                 files = sorted(task_files(docker, view, node_names))
                 files.sort(key=lambda each: each.node != this_node)
@@ -89,13 +87,10 @@ def _why_not_copied(
 
 def hand_made_in_use(secret: DesiredSecret, file: str, view: SwarmView) -> list[DockerSecret]:
     """Return the hand-made Docker secrets that services have for a file, the newest first."""
-    patterns = [name for name, of_file in secret.former_names.items() if of_file == file]
     in_use = []
-    for docker in view.secrets:
-        is_listed = any(fnmatchcase(docker.name, pattern) for pattern in patterns)
-        if not (is_listed or is_hand_made(secret.names[file], docker.name)):
-            continue
-        if docker.id in view.services_by_secret and not view.is_a_bridges(docker.id):
+    for docker in view.hand_made_versions(secret):
+        match = match_name(secret, docker.name)
+        if match and match.file == file and docker.id in view.services_by_secret:
             in_use.append(docker)
     return sorted(in_use, key=_order, reverse=True)
 

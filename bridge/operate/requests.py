@@ -8,7 +8,7 @@ the present state rules out is refused at once. The running bridge decides the r
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -180,10 +180,15 @@ class Operator:
         since = self._clock() - RECORDED
         return [resumed_label(name) for name, by in view.resumed.items() if moment(by.at) < since]
 
-    def adopt(self, found: Mapping[str, Iterable[Adopted]], why: str) -> str:
+    def adopt(
+        self, found: Mapping[str, Iterable[Adopted]], why: str, *, restarts: Collection[str] = ()
+    ) -> str:
         """Adopt hand-made Docker secrets, given by the name of the secret they are versions of.
 
         The running bridge need not know these names yet.
+
+        Args:
+            restarts: The services whose hand-made secret cannot become a version, and is replaced.
         """
         now = timestamp(self._clock())
         requests = {
@@ -198,9 +203,12 @@ class Operator:
         }
         put = {f"{WISH}{name}": request.write() for name, request in requests.items()}
         warnings = self._store(self._read_swarm(), put)
+        effect = "No service is restarted, so keep the present values valid."
+        if restarts:
+            effect = f"That restarts {', '.join(sorted(restarts))}. Keep the present values valid."
         message = (
             f"The hand-made secrets of {', '.join(found)} will be adopted once a bridge runs with"
-            " this configuration. No service is restarted, so keep the present values valid."
+            f" this configuration. {effect}"
         )
         return self._reply(message, *warnings)
 

@@ -7,13 +7,14 @@ from functools import partial
 from typing import Any
 
 from bridge.errors import Problem
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm.service import STACK, Reference
 from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import grouped
 from bridge.model.versions.labels import INSTANCE
-from bridge.model.versions.names import names_by_hand
+from bridge.model.versions.names import is_hand_made, names_by_hand
 from bridge.setup.databases import seems_a_database, seems_a_redis
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret
 
@@ -99,11 +100,19 @@ def _exclusions(
             exclusions[name] = "it is a bridge's own"
         elif secret.get("Driver"):
             exclusions[name] = "a plugin provides its value"
-        elif entry := entries.get(name) or entries.get(stem):
+        elif entry := entries.get(name) or _entry_of(name, desired):
             exclusions[name] = f"the configuration has {entry.name} already, from {entry.source}"
         elif instances.get(stem) not in (None, desired.instance):
             exclusions[name] = f"the bridge `{instances[stem]}` manages {stem}"
     return exclusions
+
+
+def _entry_of(docker_name: str, desired: Desired) -> DesiredSecret | None:
+    for entry in desired.secrets:
+        # A new entry of that name would clash with one that has `files`, too.
+        if match_name(entry, docker_name) or is_hand_made(entry.name, docker_name):
+            return entry
+    return None
 
 
 def _is_a_bridge(service: Spec) -> bool:

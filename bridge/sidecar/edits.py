@@ -11,8 +11,8 @@ from pathlib import Path
 
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.versions.labels import PREFIX
-from bridge.model.versions.names import names_by_hand
 from bridge.runtime.text_files import read_bytes
 from bridge.sidecar.deployment import CONFIG, config_content
 from bridge.sidecar.engine import Engine
@@ -42,10 +42,10 @@ def undeployed_edit(engine: Engine, launcher: Launcher, config: Path) -> str | N
 
 def awaits_adoption(engine: Engine, entries: Iterable[DesiredSecret]) -> bool:
     """Return whether a Docker secret that no bridge manages is named after one of the entries."""
-    names = {entry.name for entry in entries}
+    entries = tuple(entries)
     for name, secret in engine.secrets().items():
         is_managed = any(label.startswith(PREFIX) for label in secret["Spec"].get("Labels") or ())
-        if not is_managed and names.intersection(names_by_hand(name)):
+        if not is_managed and any(match_name(entry, name) for entry in entries):
             return True
     return False
 

@@ -42,6 +42,7 @@ from bridge.model.stored.docker_secret import (
 )
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
 from bridge.model.stored.requests import WISH, read_wishes
+from bridge.model.swarm.by_version import with_adopted_aliases
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.text.times import moment, timestamp
@@ -71,6 +72,7 @@ def foresee(desired: Desired, world: World, plan: Plan, memory: Memory, now: flo
     Args:
         plan: The next cycle's plan for this world.
     """
+    world, plan = _after_adoptions(desired, world, plan, memory, now)
     at_once = _without_limits(desired, len(world.swarm.services))
     next_world = carried_out(desired.instance, world, plan, now)
     next_world, next_plan = _after_requests(_without_waves(at_once), next_world, memory, now)
@@ -87,15 +89,28 @@ def foresee(desired: Desired, world: World, plan: Plan, memory: Memory, now: flo
         failed=tuple(_services_in_state(State.DEGRADED, next_plan.conditions, reported)),
         waiting=tuple(_waiting(next_plan.conditions, reported, created)),
         notices=(*plan.notices, *_held_without_hold(plan)),
-        conditions=_conditions(plan, next_plan, world.swarm),
+        conditions=plan.conditions,
         duration=_duration(changes, world.swarm, desired.rollout),
     )
 
 
-def _conditions(plan: Plan, next_plan: Plan, swarm: SwarmView) -> tuple[Condition, ...]:
-    """Return the conditions to advise on. Before its adoption, a secret knows no version."""
-    adopted = {c.name: c for c in next_plan.conditions if swarm.being_adopted(c.name)}
-    return tuple(adopted.get(condition.name, condition) for condition in plan.conditions)
+def _after_adoptions(
+    desired: Desired, world: World, plan: Plan, memory: Memory, now: float
+) -> tuple[World, Plan]:
+    """Return the world in which a plan's adoptions are done, and the plan for it.
+
+    A secret mirrors nothing until then, so the plan itself does not show what will restart.
+    """
+    adoptions = []
+    for chain in plan.chains:
+        answer = chain[-1]
+        if isinstance(answer, NoteState) and world.swarm.being_adopted(answer.secret):
+            adoptions.append(chain)
+    if not adoptions:
+        return world, plan
+    adopted = carried_out(desired.instance, world, replace(plan, chains=tuple(adoptions)), now)
+    adopted = replace(adopted, swarm=with_adopted_aliases(adopted.swarm))
+    return adopted, decide(desired, adopted, memory, now)
 
 
 def _after_requests(

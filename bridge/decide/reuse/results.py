@@ -169,7 +169,8 @@ def _is_at_rest(target: Target, result: SecretResult) -> bool:
         return False
     if result.holds or result.postponed or result.valid_until == AT_ONCE:
         return False
-    return result.condition is not None and result.condition.state == State.SYNCED
+    condition = result.condition
+    return condition is not None and condition.state == State.SYNCED and not condition.hand_made
 
 
 def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
+from bridge.decide.hand_made import name_marks
 from bridge.decide.rollout.assessing.first_tasks import failed_alias_marks, first_task_marks
 from bridge.decide.rollout.assessing.proof import proved_version
 from bridge.decide.rollout.binding.chosen import chosen_marks
@@ -67,7 +68,7 @@ def _upkeep_of_secret(
         rollouts: The services that use the secret or should get it.
     """
     swarm = context.swarm
-    has_hand_made = context.has_hand_made(target.secret.source)
+    hand_made = context.hand_made_of(target.secret.source)
     marks = (
         *good_mark(target, rollouts, context),
         *first_task_marks(target, rollouts, context),
@@ -76,7 +77,8 @@ def _upkeep_of_secret(
         *commands_over(target, rollouts, context),
         *restore_marks(target, context.now),
         *failing_marks(target, context.now),
-        *unused_marks(target, swarm, context.now, has_hand_made=has_hand_made),
+        *unused_marks(target, swarm, context.now, has_hand_made=bool(hand_made)),
+        *name_marks(target.own, hand_made),
         *blocks_over(target, rollouts),
         *chosen_marks(target, context),
         *_unmasked_marks(target, context),

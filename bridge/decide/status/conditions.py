@@ -14,6 +14,7 @@ from bridge.decide.status.advice_facts import (
 )
 from bridge.decide.status.causes import cause_of, explained, shown_deadline
 from bridge.decide.status.findings import Findings
+from bridge.decide.status.hand_made import uses_of
 from bridge.decide.status.lost_tasks import reason_and_message, tasks_left_behind
 from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.services import service_condition
@@ -22,7 +23,7 @@ from bridge.decide.versions.overdue import oldest_running, running_content_creat
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import needed_values
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, HandMadeUse, ServiceCondition
 from bridge.model.cycle.findings import leading, outranked
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
@@ -73,6 +74,8 @@ def build_condition(
         running_name=_running_name(running, versions, context),
         version_names=_version_names(versions),
         unused_names=_unused_names(unused, unused_numbers),
+        has_files=bool(versions and versions[0].file),
+        hand_made=_hand_made_uses(subject, versions, context) if context.hand_made else (),
         rotation=_rotation_name(target, context.instance) if target else "",
         created=_content_created(versions, target, context),
         changed=last_change(services, stored),
@@ -90,6 +93,22 @@ def build_condition(
         configured=advice.configured,
         own_steps=own_steps(subject, services, context),
     )
+
+
+def _hand_made_uses(
+    subject: Subject, versions: Sequence[SecretVersion], context: Context
+) -> tuple[HandMadeUse, ...]:
+    if subject.target:
+        source = subject.target.secret.source
+    elif versions:
+        source = versions[0].identity.source
+    else:
+        return ()
+    hand_made = context.hand_made_of(source)
+    if source.leased:
+        # Each secret of a role has credentials of its own.
+        hand_made = tuple(each for each in hand_made if each.secret == subject.name)
+    return uses_of(hand_made, context.swarm)
 
 
 def _is_quiet(subject: Subject, reason: Reason, services: Iterable[ServiceCondition]) -> bool:

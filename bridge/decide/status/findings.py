@@ -23,6 +23,7 @@ from bridge.model.text.engine_phrases import cause_of_failure
 _AFTER_ROLLOUT = {
     Reason.RELEASE_ROLLED_BACK: (Rank.RELEASE_LOST, Rank.SERVICE_LOST_RELEASE),
     Reason.KIND_UNKNOWN: (Rank.KIND_UNKNOWN, Rank.SERVICE_OF_UNKNOWN_KIND),
+    Reason.HAND_MADE_IN_USE: (Rank.KEEPS_HAND_MADE, Rank.SERVICE_PASSED_BY),
 }
 """The holds on a service that hold up no update, with their ranks for it and for its secret."""
 
@@ -76,6 +77,11 @@ def findings_of(subject: Subject, context: Context) -> Findings:
         finding = hold.as_finding(rank_for_service)
         later.setdefault(hold.service, []).append(finding)
         of_services.append(_for_secret(finding, rank_for_secret))
+    for notice in subject.notices:
+        if notice.reason == Reason.HAND_MADE_IN_USE:
+            finding = notice.as_finding(Rank.KEEPS_HAND_MADE, State.SYNCED)
+            later.setdefault(notice.service, []).append(finding)
+            of_services.append(_for_secret(finding, Rank.HAND_MADE_WARNING))
 
     of_secret += subject.reported
     return Findings(

@@ -43,7 +43,7 @@ def service_condition(
         state=shown.state,
         reason=reason,
         message=in_plain_words(message) if message else "",
-        tasks=task_counts(service, versions, swarm) if service else None,
+        tasks=_tasks(user, shown, service, versions, swarm) if service else None,
         changed=changed_at(service, versions) if service else None,
         asked_by=user.asked_by,
         phase=status.phase if status else None,
@@ -54,6 +54,21 @@ def service_condition(
         hidden_failure=_hidden_failure(user, shown, status),
         version_name=_version_name(user, service, versions) if service else None,
     )
+
+
+def _tasks(
+    user: User,
+    shown: StatusFinding,
+    service: Service,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+) -> tuple[int, int]:
+    if shown.reason != Reason.HAND_MADE_IN_USE or user.version is not None:
+        return task_counts(service, versions, swarm)
+    # The service has no version to count, and 0/2 would read as an outage.
+    tasks = swarm.tasks_by_service.get(service.id, ())
+    running = sum(task.running and not task.lost for task in tasks)
+    return _shared_counts(running, service.desired_tasks)
 
 
 def _version_name(

@@ -139,3 +139,14 @@ def users_without(holds: Iterable[Hold], context: Context) -> Mapping[str, Seque
         user = User(hold.service, None, origin, [hold.as_finding(Rank.CHANGE_HELD)])
         by_secret.setdefault(hold.secret, []).append(user)
     return by_secret
+
+
+def with_hand_made_users(users: Sequence[User], reports: Iterable[Hold]) -> Sequence[User]:
+    """Add the services that have a secret only as a hand-made Docker secret.
+
+    Args:
+        reports: The secret's holds and notices.
+    """
+    names = {report.service for report in reports if report.reason == Reason.HAND_MADE_IN_USE}
+    names.difference_update(user.name for user in users)
+    return [*users, *(User(name, None, AskedBy.REFERENCE, ()) for name in sorted(names))]

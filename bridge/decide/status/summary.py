@@ -17,7 +17,7 @@ from bridge.decide.status.findings import Findings, findings_of
 from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.refusals import refusals, stored_revocation_holds
 from bridge.decide.status.reported import reported_findings
-from bridge.decide.status.subject import Subject, users_of, users_without
+from bridge.decide.status.subject import Subject, users_of, users_without, with_hand_made_users
 from bridge.decide.status.vault_errors import seen_in_vault
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
@@ -132,11 +132,15 @@ def _subjects(
     for name in (*target_by_name, *sorted(context.unmapped), *unmet):
         target = target_by_name.get(name)
         users = () if name in context.unmapped else without.get(name, ())
+        if target:
+            users = users_of(target, services.users[name], users)
+        if context.hand_made:
+            users = with_hand_made_users(users, (*holds.get(name, ()), *notices.get(name, ())))
         yield Subject(
             name=name,
             target=target,
             unmet=unmet.get(name),
-            users=users_of(target, services.users[name], users) if target else users,
+            users=users,
             reported=findings.get(name, ()),
             holds=holds.get(name, ()),
             notices=notices.get(name, ()),

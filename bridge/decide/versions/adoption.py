@@ -19,6 +19,7 @@ from bridge.decide.versions.stack_owned import stack_label
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.hand_made_names import is_of_another, match_name
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
@@ -62,18 +63,26 @@ def made_for(
     return tuple(sorted(adoptable, key=lambda secret: (secret.created, secret.name), reverse=True))
 
 
+def adoptable_for(
+    secret: DesiredSecret,
+    instance: str,
+    swarm: SwarmView,
+    *,
+    patterns: Iterable[str],
+    owners: Mapping[str, str],
+) -> list[DockerSecret]:
+    """Return what ``made_for`` finds under all names of an entry, unless it is another entry's."""
+    names = [each.name for each in swarm.secrets if match_name(secret, each.name)]
+    named = made_for(instance, secret.name, (*patterns, *names), swarm)
+    return [each for each in named if not is_of_another(secret, each.name, owners)]
+
+
 def never_adopted(secret: DesiredSecret) -> str:
     """Return why a secret cannot adopt hand-made versions; empty if it can."""
     if secret.leased or secret.content.lease:
-        return (
-            f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease."
-            " The first version that the bridge makes replaces it"
-        )
+        return f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease"
     if secret.content.files:
-        return (
-            f"{secret.name} has several files, and such a secret cannot be adopted. The first"
-            " version that the bridge makes replaces them in the listed services"
-        )
+        return f"{secret.name} has several files, and such a secret cannot be adopted"
     return ""
 
 

@@ -44,7 +44,11 @@ __all__ = [
 def unused_marks(
     target: Target, swarm: SwarmView, now: float, *, has_hand_made: bool = False
 ) -> list[Annotate]:
-    """Mark the older versions whose value may be revoked, and withdraw outdated marks."""
+    """Mark the older versions whose value may be revoked, and withdraw outdated marks.
+
+    Args:
+        has_hand_made: The answer of ``Context.has_hand_made`` for their path.
+    """
     if target.secret.leased or target.secret.content.lease is not None:
         return []  # the bridge itself reports the end of a leased credential
     if len(target.mirrors) <= 1:
@@ -71,8 +75,6 @@ def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
         return []  # services return to an older version
     if any(version.id in swarm.used_ids or version.id in swarm.back_ids for version in older):
         return []  # a service still has an older version, or may be rolled back to one
-    if swarm.hand_made_under_alias(target.secret):
-        return []  # any deploy may bring its value, which may be the former one
     if adopted_value_runs(target.own, swarm):
         return []  # a task still has the hand-made value that an alias has replaced
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from fnmatch import fnmatchcase
 
 from bridge.decide.context import Context
 from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.actions import Annotate, action_key
 from bridge.model.cycle.memory import Backoff
 from bridge.model.cycle.world import World
@@ -61,7 +61,8 @@ def _final_rule(backoff: Backoff) -> str | None:
 
 
 def _remedy(secret: DesiredSecret, docker_name: str) -> str:
-    if any(fnmatchcase(docker_name, pattern) for pattern in secret.adopt_names):
+    match = match_name(secret, docker_name)
+    if match and match.is_adoptable:
         return "the guard has another configuration than the bridge"
     return (
         f"the bridge tries again once its entry {secret.name} below `secrets` has"

@@ -420,6 +420,11 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
         Step("recreate the current one now", Command("resync")),
         ROTATE,
     ),
+    Reason.HAND_MADE_IN_USE: (
+        NAME_ALIAS,
+        Step("let the bridge take it over", Command("adopt")),
+        Step("list the service in the secret's `services`"),
+    ),
     Reason.NOT_OWNED: (Step("take it out of the service, or configure another `target`"),),
     Reason.CONTENT_DIFFERS: (Step("find out who created it"), replace(_NEW_VERSION, then=True)),
     Reason.TARGET_TAKEN: (

@@ -214,6 +214,22 @@ class Unrevoked:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class HandMadeUse:
+    """A hand-made Docker secret that may hold a former value of a Vault path.
+
+    Attributes:
+        secret: The name of the secret that it belongs to.
+        services: The services whose spec has it.
+        has_alias_name: Whether it has the name of an alias, so that any deploy may bring it.
+    """
+
+    secret: str
+    docker_name: str
+    services: tuple[str, ...]
+    has_alias_name: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class Condition:
     """The state of one secret: its leading finding, and the facts that reports need.
 
@@ -248,6 +264,9 @@ class Condition:
         running_name, version_names, unused_names: The names for people of ``running_version``,
             ``versions`` and ``unused``. Versions that share a number have a name each.
             ``version_names`` is empty if the numbers say it all.
+        has_files: Whether each version has a Docker secret for each of several files.
+        hand_made: The hand-made Docker secrets that keep all former values in use, including
+            those of other secrets of its path.
     """
 
     name: str
@@ -280,6 +299,8 @@ class Condition:
     running_name: VersionName | None = None
     version_names: tuple[VersionName, ...] = ()
     unused_names: tuple[VersionName, ...] = ()
+    has_files: bool = False
+    hand_made: tuple[HandMadeUse, ...] = ()
 
     def name_of(self, number: int) -> VersionName:
         """Return the name of the newest version with a number."""

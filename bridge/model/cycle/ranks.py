@@ -99,6 +99,10 @@ class Rank(IntEnum):
         "tasks exit with 0, and the service has no `kind`",
         "The service has its version, and only the confirmation is missing.",
     )
+    KEEPS_HAND_MADE = (
+        "the service keeps a hand-made Docker secret",
+        "That holds up no update, and nothing fails yet.",
+    )
     FAILS_ON_OTHER_SECRET = (
         "the service fails, and another of its secrets changed last",
         "That secret reports the failure, so this is only the most serious warning.",
@@ -170,6 +174,10 @@ class Rank(IntEnum):
         "a service without a `kind` withholds the confirmation",
         "It holds up no update, so every other hold says more.",
     )
+    SERVICE_PASSED_BY = (
+        "a rotation has passed by a service that keeps a hand-made Docker secret",
+        "It holds up no update either, and all other services may have the new value.",
+    )
     STALE_DEPLOY = (
         "a deploy named a retired version, or none",
         "This is the first of the warnings, since the next deploy does it again.",
@@ -187,6 +195,10 @@ class Rank(IntEnum):
     LEASE_UNSTABLE = (
         "credentials are lost again and again",
         "Each is replaced, but that restarts services.",
+    )
+    HAND_MADE_WARNING = (
+        "a service keeps a hand-made Docker secret",
+        "The next rotation will pass it by, but none has yet.",
     )
     CONTENT_CHANGED = ("the configuration describes other content", "The next version settles it.")
     CONTENT_DAMAGED = ("the first value looks damaged", "It may be a placeholder.")

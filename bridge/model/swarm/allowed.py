@@ -21,12 +21,13 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bridge.model.configuration.desired import DesiredSecret, FileFields
+from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Reference
 from bridge.model.swarm.spec import Raw, edited_file, new_file
 from bridge.model.versions.labels import INSTANCE
-from bridge.model.versions.names import is_hand_made, is_version_name
+from bridge.model.versions.names import is_version_name
 
 
 def secret_of(labels: Mapping[str, str], instance: str) -> str | None:
@@ -98,7 +99,8 @@ class Allowance:
         """Return whether a reference is to a forerunner of the secret in a mapped service."""
         if not self.files or self._labels(reference).get(INSTANCE, self.instance) != self.instance:
             return False
-        if any(is_hand_made(name, reference.secret_name) for name in self.secret.known_as):
+        match = match_name(self.secret, reference.secret_name)
+        if match and match.is_replaceable:
             return True
         targets = {fields.target for fields in self.files}
         if len(self.files) > 1:  # in a list, an entry without a target means the default one

@@ -47,6 +47,18 @@ def by_version(view: SwarmView) -> SwarmView:
     )
 
 
+def with_adopted_aliases(view: SwarmView) -> SwarmView:
+    """Return a mapped view in which the references to newly adopted aliases name their file."""
+    services = []
+    for service in view.services:
+        references = []
+        for reference in service.references:
+            alias = view.alias_by_id.get(reference.secret_id)
+            references.append(replace(reference, file=alias.file) if alias else reference)
+        services.append(replace(service, references=tuple(references)))
+    return replace(view, services=tuple(services))
+
+
 def _named_files(view: SwarmView) -> frozenset[str]:
     named = set(view.used_ids)
     for service in view.services:

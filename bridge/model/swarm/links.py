@@ -14,10 +14,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from typing import NamedTuple, TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.hand_made_names import name_patterns
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
+from bridge.model.stored.hand_made import listed_names
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
@@ -35,7 +38,7 @@ AtRest = Callable[[str], bool]
 MANY_SERVICES = 3
 """Fewest services of a secret for which it is worth leaving some out."""
 
-_SECRET, _SERVICE = "secret", "service"
+_SECRET, _SERVICE, _PATTERN = "secret", "service", "pattern"
 _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
 
 
@@ -151,6 +154,7 @@ class Links:
     def __init__(self) -> None:
         self._swarm = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
         self._configured: tuple[DesiredSecret, ...] = ()
+        self._patterns: frozenset[str] = frozenset()
         self._nodes: dict[Key, _Node] = {}
         self._holders: dict[Key, list[_Node]] = {}
 
@@ -161,7 +165,8 @@ class Links:
         if swarm.secrets != before.secrets:
             for secret_id in changed_keys(before.secret_by_id, swarm.secret_by_id):
                 secret = swarm.secret_by_id.get(secret_id)
-                changed |= self._put(secret_id, _docker_secret_node(secret) if secret else None)
+                node = _docker_secret_node(secret, self._patterns) if secret else None
+                changed |= self._put(secret_id, node)
 
         service_ids: set[str] = set()
         if swarm.services != before.services:
@@ -186,6 +191,17 @@ class Links:
             for key in changed_keys(former, present):
                 secret = present.get(key)
                 changed |= self._put(key, _configured_node(secret) if secret else None)
+            changed |= self._follow_patterns(secrets)
+        return changed
+
+    def _follow_patterns(self, secrets: Iterable[DesiredSecret]) -> set[Key]:
+        """Index again the Docker secrets that a new or removed ``adopt_names`` pattern matches."""
+        patterns = frozenset(pattern for secret in secrets for pattern in name_patterns(secret))
+        differing, self._patterns = patterns ^ self._patterns, patterns
+        changed: set[Key] = set()
+        for secret in self._swarm.secrets if differing else ():
+            if any(fnmatchcase(secret.name, pattern) for pattern in differing):
+                changed |= self._put(secret.id, _docker_secret_node(secret, patterns))
         return changed
 
     def group_of(self, keys: Iterable[Key], at_rest: AtRest | None = None) -> Group:
@@ -309,8 +325,9 @@ def _service_node(service_id: str, service: Service | None, tasks: Collection[Ta
     return _Node(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))
 
 
-def _docker_secret_node(secret: DockerSecret) -> _Node:
+def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _Node:
     keys: list[Key] = [secret.id, docker_name_key(secret.name)]
+    keys += ((_PATTERN, pattern) for pattern in patterns if fnmatchcase(secret.name, pattern))
     if SECRET in secret.labels:
         keys.append(secret_key(secret.labels[SECRET]))
     if secret.labels.get(ALIAS_OF):
@@ -332,6 +349,10 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
     for record in version.records.values():
         yield from record.before_ids
         yield from (reference["SecretID"] for reference in record.before)
+    # These lead to its hand-made Docker secrets once the entry is gone.
+    yield from map(docker_name_key, listed_names(version))
+    if version.adopted:
+        yield from _keys_of_name(version.secret)
     for deploy in version.deploys.values():
         yield docker_name_key(deploy.named)
     yield from (("credential", tie) for tie in version.ties)
@@ -339,10 +360,15 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
         yield "role", (source.namespace, source.mount, version.leased.role)
 
 
+def _keys_of_name(name: str) -> tuple[Key, Key]:
+    # A name may itself end like a version: ``key_v2`` has the versions ``key_v2_v1``, ...
+    return docker_name_key(name), docker_name_key(f"{name}_v1")
+
+
 def _configured_node(secret: DesiredSecret) -> _Node:
     keys: list[Key] = [secret_key(secret.name), secret.source]
     for name in (secret.name, *secret.known_as):
-        # A name may itself end like a version: ``key_v2`` has the versions ``key_v2_v1``, ...
-        keys += (docker_name_key(name), docker_name_key(f"{name}_v1"))
+        keys += _keys_of_name(name)
+    keys += ((_PATTERN, pattern) for pattern in name_patterns(secret))
     services = dict.fromkeys(service_key(mapping.service) for mapping in secret.services)
     return _Node(tuple(dict.fromkeys(keys)), is_managed=True, services=tuple(services))

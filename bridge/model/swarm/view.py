@@ -12,6 +12,12 @@ from functools import cached_property
 from typing import TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.hand_made_names import (
+    is_of_another,
+    match_name,
+    name_patterns,
+    owners_of,
+)
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, is_part
@@ -452,8 +458,14 @@ class SwarmView:
         by_name = self._hand_made_by_name
         if not by_name:
             return ()
-        by_id = {each.id: each for name in secret.known_as for each in by_name.get(name, ())}
-        return tuple(by_id.values())
+        # Only a pattern needs a look at all names.
+        candidates = self.hand_made_named(by_name if name_patterns(secret) else secret.known_as)
+        return tuple(each for each in candidates if match_name(secret, each.name))
+
+    def hand_made_named(self, names: Iterable[str]) -> list[DockerSecret]:
+        """Return the hand-made Docker secrets in use that have any name, with or without _vN."""
+        by_name = self._hand_made_by_name
+        return list({each.id: each for name in names for each in by_name.get(name, ())}.values())
 
     @cached_property
     def _hand_made_by_name(self) -> Mapping[str, tuple[DockerSecret, ...]]:
@@ -680,5 +692,11 @@ def hand_made_in_use(
 
     A rotation replaces them only in listed services.
     """
-    by_name = {secret.name: swarm.hand_made_versions(secret) for secret in secrets}
-    return {name: hand_made for name, hand_made in by_name.items() if hand_made}
+    secrets = tuple(secrets)
+    matches = [(secret, found) for secret in secrets if (found := swarm.hand_made_versions(secret))]
+    owners = owners_of(secrets) if matches else {}
+    by_name = {}
+    for secret, found in matches:
+        if own := tuple(each for each in found if not is_of_another(secret, each.name, owners)):
+            by_name[secret.name] = own
+    return by_name

@@ -41,6 +41,8 @@ def plain_state(service: ServiceCondition) -> str:
     """Return what is happening to a service."""
     if (service.state, service.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
         return "Unhealthy"
+    if (service.state, service.reason) == (State.SYNCED, Reason.HAND_MADE_IN_USE):
+        return "Has a hand-made secret"
     text = _STATES.get(service.state, service.state)
     if service.phase == Phase.ROLLING_BACK and service.state != State.SYNCED:
         text = "Rolling back"

@@ -18,9 +18,20 @@ if TYPE_CHECKING:
 def exit_code(plan: Plan | Forecast) -> Exit:
     """Return the highest exit code that applies to the holds and failures."""
     if not isinstance(plan, Plan):
-        return _highest_code(plan.holds, (service.reason for _, service in plan.failed))
+        failures = (service.reason for _, service in plan.failed)
+        return _highest_code(_before_a_deploy(plan.holds), failures)
     holds = (hold for hold in plan.holds if not hold.waits)
     return _highest_code(holds, _failures(plan))
+
+
+def sync_exit_code(plan: Plan) -> Exit:
+    """Return the exit code of ``sync``, which only warns of what the next deploy may cure."""
+    return exit_code(replace(plan, holds=_before_a_deploy(plan.holds)))
+
+
+def _before_a_deploy(holds: Iterable[Hold]) -> tuple[Hold, ...]:
+    # Pipelines run `plan` and `sync` first, so their failure would keep that deploy from coming.
+    return tuple(hold for hold in holds if hold.reason != Reason.HAND_MADE_IN_USE)
 
 
 def _failures(plan: Plan) -> Iterator[Reason]:
@@ -59,7 +70,7 @@ def outcome(plan: Plan, name: str, *, back: bool) -> Plan:
     holds = tuple(h for h in plan.holds if h.secret in names and h.reason not in ignored)
     if back:
         # Only services that did not roll back count; problems of newer versions do not matter.
-        holds = tuple(h for h in holds if h.service)
+        holds = tuple(h for h in holds if h.service and h.reason != Reason.HAND_MADE_IN_USE)
         conditions = tuple(map(_without_rolled_back, conditions))
     return replace(plan, conditions=conditions, holds=holds)
 
@@ -67,5 +78,6 @@ def outcome(plan: Plan, name: str, *, back: bool) -> Plan:
 def _without_rolled_back(condition: Condition) -> Condition:
     """Return a condition with only the services that did not follow a rollback."""
     services = (s for s in condition.services if s.state in (State.HELD, State.DEGRADED))
-    remaining = tuple(service for service in services if service.reason != Reason.SET_ASIDE)
+    expected = (Reason.SET_ASIDE, Reason.HAND_MADE_IN_USE)
+    remaining = tuple(service for service in services if service.reason not in expected)
     return replace(condition, services=remaining, message="")

@@ -207,7 +207,11 @@ def _unused_text(condition: Condition) -> str:
 
 
 def _full_name(condition: Condition, name: VersionName) -> str:
-    return str(name) if name.docker_name else f"{condition.name}_{name.short}"
+    if name.docker_name:
+        return str(name)
+    if condition.has_files:  # no Docker secret is called like the whole version
+        return f"version {name.number} of {condition.name}"
+    return f"{condition.name}_{name.short}"
 
 
 def _is_up_to_date(condition: Condition) -> bool:

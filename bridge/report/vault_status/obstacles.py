@@ -168,6 +168,27 @@ def _of_other_secrets(
         yield _obstacle(f"{names} of the same path is in use, but not configured", step)
 
 
+def of_hand_made_uses(condition: Condition) -> Obstacle:
+    """Return the obstacle of a condition's hand-made Docker secrets, its own before others'."""
+    own = [use for use in condition.hand_made if use.secret == condition.name]
+    uses = own or condition.hand_made
+    services = sorted({service for use in uses for service in use.services})
+    aliases = [use.docker_name for use in uses if use.has_alias_name]
+    if aliases and not services:
+        obstacle = of_hand_made_aliases(aliases, condition)
+    else:
+        obstacle = of_hand_made([use.docker_name for use in uses], services)
+
+    if not own:
+        others = few(sorted({use.secret for use in uses}))
+        step = Step(f"take the next step that is listed for {others}", by=Owner.WRITER)
+        return _obstacle(f"{others} has the same path, and {obstacle.text}", step)
+    if any(case.reason == Reason.HAND_MADE_IN_USE for case in condition.own_steps):
+        steps = next_steps(condition, Reason.HAND_MADE_IN_USE)
+        return replace(obstacle, step=in_words(steps, condition.name), steps=steps)
+    return obstacle
+
+
 def of_hand_made(names: Sequence[str], services: Sequence[str]) -> Obstacle:
     """Return the obstacle of hand-made Docker secrets that services or tasks still use."""
     text = f"the hand-made {few(sorted(names))} is still used by {few(services) or 'a task'}"

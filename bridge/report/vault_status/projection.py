@@ -19,10 +19,9 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NOT_CONFIGURED, Family, Reason, State
-from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import Group, changed_keys, secret_key
-from bridge.model.swarm.view import grouped, hand_made_in_use
+from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
@@ -59,7 +58,7 @@ MAX_ANNOTATION = 512
 """Bytes that Vault allows in a value of custom metadata."""
 
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
-_HOLD_NO_UPDATE = (Reason.RELEASE_ROLLED_BACK, Reason.KIND_UNKNOWN)
+_HOLD_NO_UPDATE = (Reason.RELEASE_ROLLED_BACK, Reason.KIND_UNKNOWN, Reason.HAND_MADE_IN_USE)
 _BLOCKED = {reason for reason in Reason if reason.family == Family.BLOCKED}
 _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
 
@@ -218,7 +217,6 @@ def _entries(
     inbox = advice.Requests(requests, desired.instance, world.swarm.pauses) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
     causes, holds = _causes(plan), _holds_of_rotations(plan)
-    hand_made = hand_made_in_use(desired.secrets, world.swarm)
     pending = secrets_with_pending_step(plan)
     entries = {}
     for condition in conditions:
@@ -237,7 +235,7 @@ def _entries(
                 has_pending_step=name in pending,
                 guesses_workers=desired.rollout.guesses_workers,
             )
-            entries[name] = secret.entry(plan, hand_made.get(name, ()))
+            entries[name] = secret.entry(plan)
     return entries
 
 
@@ -346,8 +344,8 @@ class _Secret:
         unknown = isinstance(document, Unreadable) and (document == NOT_YET or document.everywhere)
         return self.desired is None or not unknown
 
-    def entry(self, plan: Plan, hand_made: Sequence[DockerSecret]) -> _Entry:
-        status = self.status(plan, hand_made) if self.was_read else None
+    def entry(self, plan: Plan) -> _Entry:
+        status = self.status(plan) if self.was_read else None
         exists = self.desired and isinstance(self.world.vault.at(self.source), KvDocument)
         return _Entry(
             status=status,
@@ -366,9 +364,9 @@ class _Secret:
             else:
                 yield _path(source)
 
-    def status(self, plan: Plan, hand_made: Sequence[DockerSecret]) -> SecretStatus:
+    def status(self, plan: Plan) -> SecretStatus:
         """Return the secret's document."""
-        status, waits_for = self._with_hand_made(*self._status(plan), hand_made)
+        status, waits_for = self._with_hand_made(*self._status(plan))
         reader = advice.VaultReader(
             self.condition, self.desired, self._restorable_version(), self.requests
         )
@@ -382,27 +380,20 @@ class _Secret:
         return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
     def _with_hand_made(
-        self, status: SecretStatus, waits_for: list[Obstacle], hand_made: Sequence[DockerSecret]
+        self, status: SecretStatus, waits_for: list[Obstacle]
     ) -> tuple[SecretStatus, list[Obstacle]]:
-        """Account for hand-made versions in use, which may hold the former value."""
-        users = self.world.swarm.services_by_secret
-        aliases = self.world.swarm.hand_made_under_alias(self.desired) if self.desired else []
-        if not (hand_made or aliases):
+        """Show the condition's hand-made Docker secrets, which may hold the former value."""
+        condition = self.condition
+        if not condition.hand_made:
             return status, waits_for
-        hand_made = list({secret.id: secret for secret in (*hand_made, *aliases)}.values())
-        left_behind = sorted(
-            {service.name for secret in hand_made for service in users.get(secret.id, ())}
-        )
-        status = replace(status, complete=None if left_behind else status.complete, former="in use")
-        status = replace(status, freed=())
+        if any(use.services for use in condition.hand_made if use.secret == condition.name):
+            status = replace(status, complete=None)
+        status = replace(status, former="in use", freed=())
         if status.before_since == "unused":
             status = replace(status, before_since="in use")
         if status.rollout != "idle":
             return status, waits_for
-        obstacle = obstacles.of_hand_made([secret.name for secret in hand_made], left_behind)
-        if aliases and not left_behind:
-            names = [secret.name for secret in aliases]
-            obstacle = obstacles.of_hand_made_aliases(names, self.condition)
+        obstacle = obstacles.of_hand_made_uses(condition)
         status = replace(
             status, rollout="held" if obstacle.holds else "idle", summary=obstacle.text
         )
@@ -567,9 +558,10 @@ class _Secret:
         return message
 
     def _hold_reason(self) -> Reason | None:
-        # A lost release needs somebody, but holds up no rotation.
-        is_lost_release = self.condition.reason == Reason.RELEASE_ROLLED_BACK
-        if self.condition.state in (State.HELD, State.DEGRADED) and not is_lost_release:
+        # A lost release needs somebody, but holds up no rotation. A hand-made Docker secret is
+        # an obstacle, which names its services.
+        is_apart = self.condition.reason in (Reason.RELEASE_ROLLED_BACK, Reason.HAND_MADE_IN_USE)
+        if self.condition.state in (State.HELD, State.DEGRADED) and not is_apart:
             return self.condition.reason
         reasons = (service.reason for service in self.condition.services)
         return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None

@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+import io
 from dataclasses import replace
 
+import pytest
+from rich.console import Console
+
+from bridge.decide.cycle import decide
+from bridge.decide.preview.forecast import foresee
+from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.content.payload import Concealed
-from bridge.report.hand_made import unrotated_lines
+from bridge.model.cycle.memory import Memory
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.requests import Adopted
+from bridge.operate.requests import Operator
+from bridge.report.status.exits import exit_code, sync_exit_code
+from bridge.report.status.messages import words_of
 from bridge.report.status.one_secret import standing
+from bridge.report.status.table import print_status, status_json
 from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.verdict import Goal
+from tests.model.harness.status import Status
 from tests.unit.decide.aliases.stack import Stack
 
 
@@ -50,8 +65,7 @@ def test_an_earlier_mark_does_not_count_beside_a_hand_made_secret():
     assert stack.condition.unused == ()
 
 
-def test_no_other_secret_of_the_path_declares_the_value_unused():
-    stack = Stack()
+def with_second_secret(stack, **keys_of_db):
     (db,) = stack.desired.secrets
     user = replace(
         db,
@@ -60,7 +74,12 @@ def test_no_other_secret_of_the_path_declares_the_value_unused():
         services=(Mapping("a", (FileFields(target="user"),)),),
         aliases=(),
     )
-    stack.desired = replace(stack.desired, secrets=(db, user))
+    stack.desired = replace(stack.desired, secrets=(replace(db, **keys_of_db), user))
+
+
+def test_no_other_secret_of_the_path_declares_the_value_unused():
+    stack = Stack()
+    with_second_secret(stack)
     (pay,) = deploy_by_hand(stack, "pay")
     stack.rotate("p2", "u2")
     assert stack.version("user_v2").good
@@ -77,12 +96,122 @@ def test_a_hand_made_secret_of_another_name_delays_nothing():
     deploy_by_hand(stack, "pay", name="dbx_v7")
     stack.rotate("p2")
     assert stack.condition.unused == (1,)
-    assert list(unrotated_lines(stack.desired.secrets, stack.look())) == []
+    assert stack.condition.reason == Reason.UP_TO_DATE
 
 
 def test_status_names_the_services_that_keep_a_hand_made_secret():
     stack = Stack()
     deploy_by_hand(stack, "pay", "mail")
-    (line,) = unrotated_lines(stack.desired.secrets, stack.look())
-    assert "(and 1 more): it has the hand-made db_v7" in line
-    assert "vault-bridge adopt db" in line
+    message, step = words_of(stack.condition)
+    assert "mail, pay: it has the hand-made db_v7" in message
+    assert "vault-bridge adopt db" in step
+
+
+def may_revoke(stack):
+    status = Status(stack.desired, stack.former, stack.plan)
+    seen = status.documents["secrets/user"].seen
+    return status.is_done(Goal("kv/db", seen, seen, until_unused=True))
+
+
+def shown(stack):
+    """Return the state and reason in `status --json` and `list`, after checking that they agree."""
+    (secret,) = status_json(stack.plan.conditions)["secrets"]
+    pay = secret["services"][-1]
+    row = Status(stack.desired, stack.former, stack.plan).rows["db"]
+    document = project(stack.desired, stack.former, stack.plan).documents["secrets/db"]
+    assert (pay["name"], pay["tasks_ready"]) == ("pay", 1)
+    assert "pay" in document.summary
+    assert "adopt db" in secret["to_do"]
+    assert "adopt db" in document.to_do
+    (answer,) = {(each["state"], each["reason"]) for each in (secret, pay)}
+    assert (row.state, row.reason) == answer
+    return answer
+
+
+def test_it_is_a_warning_until_a_rotation_passes_the_service_by():
+    stack = Stack()
+    stack.rotate("p2")  # before the Docker secret was made
+    stack.seconds_pass(2)
+    deploy_by_hand(stack, "pay")
+    stack.rotate("p2", "another user")  # the same password
+    assert shown(stack) == (State.SYNCED, Reason.HAND_MADE_IN_USE)
+    assert exit_code(stack.plan) == Exit.DONE
+
+    stack.rotate("p3")
+    assert shown(stack) == (State.HELD, Reason.HAND_MADE_IN_USE)
+    assert exit_code(stack.plan) == Exit.HELD
+    forecast = foresee(stack.desired, stack.former, stack.plan, Memory(), stack.clock())
+    assert [hold.service for hold in forecast.holds] == ["pay"]
+    assert exit_code(forecast) == sync_exit_code(stack.plan) == Exit.DONE
+
+    stack.rotate("p3", "a third user")
+    assert shown(stack) == (State.HELD, Reason.HAND_MADE_IN_USE)
+
+
+@pytest.mark.parametrize("name", ["db_v7", "old", "old_v7", "legacy-7"])
+def test_each_name_of_the_entry_counts_until_it_is_forgotten(name):
+    stack = Stack()
+    with_second_secret(stack, adopt_names=("old", "legacy-*"))
+    stack.cycles_come_to_rest()
+    deploy_by_hand(stack, "pay", name=name)
+    stack.rotate("p2", "u2")
+    assert stack.condition.reason == Reason.HAND_MADE_IN_USE
+    assert not may_revoke(stack)
+
+    _, user = stack.desired.secrets
+    stack.desired = replace(stack.desired, secrets=(user,))
+    stack.cycles_come_to_rest()
+    assert not may_revoke(stack)
+    assert not stack.version("user_v1").unused
+    (pay,) = stack.plan.conditions[1].services
+    assert (pay.name, pay.state, pay.reason) == ("pay", State.HELD, Reason.HAND_MADE_IN_USE)
+
+    stack.ask("forget")
+    stack.cycles_come_to_rest()
+    assert stack.version("user_v1").unused
+
+
+def test_the_docker_secret_of_another_entry_is_not_a_version():
+    stack = Stack()
+    (db,) = stack.desired.secrets
+    other = replace(db, name="db_v7", source=replace(db.source, path="x"), services=(), aliases=())
+    stack.desired = replace(stack.desired, secrets=(db, other))
+    deploy_by_hand(stack, "pay")
+    stack.rotate("p2")
+    assert (stack.condition.reason, stack.condition.unused) == (Reason.UP_TO_DATE, (1,))
+
+
+def test_a_listed_service_that_has_one_beside_its_version_is_passed_by_too():
+    stack = Stack()
+    stack.swarm.create_secret("db_v7", Concealed(b"p1"), {})
+    (own,) = stack.references()
+    extra = {"File": own["File"] | {"Name": "x"}, "SecretID": stack.id_of("db_v7")}
+    secrets = [own, extra | {"SecretName": "db_v7"}]
+    stack.swarm.edit(
+        stack.ids["a"], lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=secrets)
+    )
+    stack.seconds_pass(10)
+    stack.rotate("p2")
+    assert (stack.condition.state, stack.condition.reason) == (State.HELD, Reason.HAND_MADE_IN_USE)
+    assert "docker service update --secret-rm db_v7 a`" in "".join(words_of(stack.condition))
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_the_plan_names_the_services_that_adopted_aliases_restart(is_listed):
+    stack = Stack("password", "user", hand_made=True)
+    if not is_listed:
+        (db,) = stack.desired.secrets
+        stack.desired = replace(stack.desired, secrets=(replace(db, services=()),))
+    adopted = [Adopted(stack.id_of(name)) for _, name in stack.aliases]
+    Operator(stack.swarm, stack.desired, clock=stack.clock).adopt({"db": adopted}, "")
+    world, now = stack.look_at_all(), stack.clock()
+    plan = decide(stack.desired, world, Memory(), now)
+    changes = foresee(stack.desired, world, plan, Memory(), now).changes
+    assert [change.service for change in changes if change.service] == ["a", "b", "c"]
+
+    stack.cycles_come_to_rest()
+    assert stack.specs == {"db_password_v1", "db_user_v1"}
+    stack.rotate("p2")
+    out = Console(file=io.StringIO(), width=200)
+    print_status(stack.plan.conditions, out, stack.clock())
+    assert "Unused: version 1 of db." in out.file.getvalue()

@@ -10,6 +10,7 @@ from bridge.sidecar.deployment import config_content
 from bridge.sidecar.edits import awaits_adoption, undeployed_edit
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.origin import Origin, digest_of
+from tests.support.builders import wanted
 
 
 @pytest.fixture
@@ -66,7 +67,6 @@ def test_a_missing_stack_is_noted_only_beside_its_files(launcher):
     [("db_v2", None, True), ("db_v2", {"vault-bridge.secret": "db"}, False), ("key", {}, False)],
 )
 def test_only_an_entrys_hand_made_secret_awaits_adoption(name, labels, awaits):
-    engine, entry = Mock(), Mock()
+    engine = Mock()
     engine.secrets.return_value = {name: {"Spec": {"Labels": labels}}}
-    entry.name = "db"
-    assert awaits_adoption(engine, [entry]) == awaits
+    assert awaits_adoption(engine, [wanted("db")]) == awaits

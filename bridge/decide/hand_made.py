@@ -1,0 +1,100 @@
+"""Finds the hand-made Docker secrets that may hold a former value of a secret (I16).
+
+Say that ``api`` still has ``tls_cert_v4``, which somebody made before the entry ``tls`` existed.
+The bridge cannot read it, so it may hold any former value of that Vault path. While a spec or a
+task has it, or it has the name of an alias, no value of the path counts as unused.
+
+The rule outlasts the entry while its versions are stored, until ``forget``. Those versions give the
+usual names, and their label ``hand_made`` the ones that only the entry had.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.hand_made import listed_names, write_names
+from bridge.model.stored.requests import Do
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView, hand_made_in_use
+from bridge.model.versions.labels import HAND_MADE
+from bridge.model.versions.names import is_hand_made, name_of_file
+from bridge.model.versions.source import Source
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class HandMadeSecret:
+    """A hand-made Docker secret that is in use, or that any deploy may bring into use.
+
+    Attributes:
+        secret: The name of the secret that it belongs to.
+        entry: That secret's entry; None if it has left the configuration.
+        sources: The Vault paths of which it may have a value.
+    """
+
+    secret: str
+    entry: DesiredSecret | None
+    docker_secret: DockerSecret
+    sources: frozenset[Source]
+
+
+def find_hand_made(
+    secrets: Sequence[DesiredSecret],
+    unmapped: Mapping[str, Sequence[SecretVersion]],
+    swarm: SwarmView,
+) -> Iterator[HandMadeSecret]:
+    """Yield the hand-made Docker secrets of the configured secrets, then those of former ones."""
+    in_use = hand_made_in_use(secrets, swarm)
+    for entry in secrets:
+        under_alias = swarm.hand_made_under_alias(entry) if entry.aliases else ()
+        if not under_alias and entry.name not in in_use:
+            continue
+        by_id = {each.id: each for each in (*in_use.get(entry.name, ()), *under_alias)}
+        for docker_secret in by_id.values():
+            sources = frozenset([entry.source])
+            yield HandMadeSecret(
+                secret=entry.name, entry=entry, docker_secret=docker_secret, sources=sources
+            )
+
+    for name, versions in unmapped.items():
+        if swarm.wish_to(Do.FORGET, name):
+            continue
+        sources = frozenset(version.identity.source for version in versions)
+        for docker_secret in _of_former_entry(versions, swarm):
+            yield HandMadeSecret(
+                secret=name, entry=None, docker_secret=docker_secret, sources=sources
+            )
+
+
+def _of_former_entry(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[DockerSecret]:
+    names: set[str] = set()
+    for version in versions:
+        names.update(_usual_names(version), listed_names(version))
+    return swarm.hand_made_named(sorted(names))
+
+
+def _usual_names(version: SecretVersion) -> list[str]:
+    return [name_of_file(version.secret, file) for file in version.files]
+
+
+def name_marks(
+    versions: Sequence[SecretVersion], hand_made: Sequence[HandMadeSecret]
+) -> Iterator[Annotate]:
+    """Store on a secret's newest version the names that it would lose with its entry."""
+    if not (versions and hand_made):
+        return
+    newest = versions[0]
+    usual = _usual_names(newest)
+    names = set()
+    for each in hand_made:
+        docker_name = each.docker_secret.name
+        if each.secret == newest.secret and not any(is_hand_made(n, docker_name) for n in usual):
+            names.add(docker_name)
+    if not names.issubset(listed_names(newest)):
+        why = f"it records that the hand-made {', '.join(sorted(names))} may have a former value"
+        put = {HAND_MADE: write_names(names)}
+        yield Annotate.on(newest, reason=Reason.HAND_MADE_IN_USE, why=why, put=put)

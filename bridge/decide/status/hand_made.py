@@ -1,0 +1,160 @@
+"""Reports each service that keeps a hand-made Docker secret, which no rollout replaces.
+
+That is a warning at first, and a hold once a rotation has passed the service by.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from bridge.decide.decision import Decision
+from bridge.decide.hand_made import HandMadeSecret
+from bridge.decide.services.files import files_of
+from bridge.decide.versions.adoption import never_adopted
+from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
+from bridge.model.advice.table import NAME_ALIAS
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.hand_made_names import match_name
+from bridge.model.cycle.conditions import HandMadeUse, Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.same_content import same_content
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.stack_files import adoption_steps
+from bridge.model.swarm.view import SwarmView, grouped
+
+
+def report_hand_made(
+    hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
+) -> Decision:
+    """Return a hold or a notice for each secret and service."""
+    holds: list[Hold] = []
+    notices: list[Hold] = []
+    for (name, service_id), kept in grouped(_kept(hand_made, instance, swarm)).items():
+        service, versions = swarm.service_by_id[service_id], swarm.mirrors_of(instance, name)
+        names = " and ".join(sorted(each.docker_secret.name for each in kept))
+        report = Hold(
+            secret=name,
+            service=service.name,
+            reason=Reason.HAND_MADE_IN_USE,
+            message=f"it has the hand-made {names}, which no rotation replaces",
+            steps=_steps(kept[0], service, versions),
+        )
+        if any(_was_rotated_after(each.docker_secret, versions) for each in kept):
+            message = f"it still has the hand-made {names}, although Vault has a newer value"
+            holds.append(replace(report, message=message))
+        else:
+            notices.append(report)
+    return Decision(holds=tuple(holds), notices=tuple(notices))
+
+
+def uses_of(hand_made: Iterable[HandMadeSecret], swarm: SwarmView) -> tuple[HandMadeUse, ...]:
+    """Return hand-made Docker secrets as a condition has them."""
+    uses = []
+    for each in hand_made:
+        docker_secret = each.docker_secret
+        users = swarm.services_by_secret.get(docker_secret.id, ())
+        under_alias = swarm.hand_made_under_alias(each.entry) if each.entry else ()
+        uses.append(
+            HandMadeUse(
+                secret=each.secret,
+                docker_name=docker_secret.name,
+                services=tuple(sorted(service.name for service in users)),
+                has_alias_name=docker_secret in under_alias,
+            )
+        )
+    return tuple(uses)
+
+
+def _kept(
+    hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
+) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
+    """Yield each Docker secret that a service keeps, keyed by the secret and the service's id."""
+    for each in hand_made:
+        if each.docker_secret.id in swarm.being_adopted(each.secret):
+            continue
+        for service in swarm.services_by_secret.get(each.docker_secret.id, ()):
+            if not _is_left_to_rollout(each, service, instance, swarm):
+                yield (each.secret, service.id), each
+
+
+def _is_left_to_rollout(
+    hand_made: HandMadeSecret, service: Service, instance: str, swarm: SwarmView
+) -> bool:
+    """Return whether a rollout replaces the Docker secret, or reports why it cannot."""
+    entry, secret_id = hand_made.entry, hand_made.docker_secret.id
+    if entry is None:
+        return False
+    alias = swarm.alias_by_id.get(secret_id)
+    if alias and alias.instance == instance and (alias.file, alias.name) in entry.aliases:
+        return True  # `adopt` has handed it over
+    mapping = next((m for m in entry.services if m.service == service.name), None)
+    if mapping is None:
+        return False
+    files = files_of(
+        service,
+        entry.name,
+        mapping.files,
+        {version.id for version in swarm.mirrors_of(instance, entry.name)},
+        swarm,
+        named=entry.content.by_file,
+        former_names=entry.former_names,
+    )
+    return files.hold is not None or any(ref.secret_id == secret_id for ref in files.references)
+
+
+def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVersion]) -> bool:
+    """Return whether the value in force replaced another one after a Docker secret was made."""
+    usable = [version for version in versions if not version.withdrawn]
+    if not usable:
+        return False
+    current, *older = usable
+    if current.identity.source.leased:
+        return current.identity.version > 1 and current.created > docker_secret.created
+
+    same_ids = same_content(current, older)
+    same = [v for v in usable if v.id in same_ids or v.identity == current.identity]
+    # The label still knows of a former value whose version was pruned.
+    has_replaced = bool(current.since and current.since.rotated)
+    has_replaced |= any(version not in same and not version.adopted for version in older)
+    return has_replaced and min(version.created for version in same) > docker_secret.created
+
+
+def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[SecretVersion]) -> Steps:
+    entry, docker_secret = hand_made.entry, hand_made.docker_secret
+    remove = Shell(("docker", "service", "update", "--secret-rm", docker_secret.name, SERVICE))
+    take_away = Step("take it out of the service", remove, when="the service does not read it")
+    if service.stack:
+        take_away = Step("take it out of the stack's file", when="the service does not read it")
+
+    if entry is None:
+        forget = Step("let the bridge forget the secret", Command("forget"), when="you rotate it")
+        return Step(f"restore the entry {hand_made.secret}"), take_away, forget
+    if any(version.id in service.secret_ids for version in versions):
+        # A service has one version of a secret at a time, so `adopt` would refuse this one.
+        return take_away, Step(f"give {docker_secret.name} an entry of its own")
+    if docker_secret.name in dict(entry.aliases).values():
+        return _adoption_steps(entry, docker_secret)
+
+    steps: Steps = ()
+    if entry.aliases and service.stack:
+        page = "how-to/from-hand-rotation.md#4-name-the-aliases-in-the-stack-files"
+        steps = (replace(NAME_ALIAS, text=f"{NAME_ALIAS.text}, and deploy it", page=page),)
+    if not never_adopted(entry):
+        first, *further = _adoption_steps(entry, docker_secret)
+        return (*steps, replace(first, then=False), *further)
+    text = f"list {service.name} below `secrets.{entry.name}.services`"
+    match = match_name(entry, docker_secret.name)
+    if match and not match.is_replaceable:
+        text += f", and {docker_secret.name} in `adopt_names`"
+    return (*steps, Step(text))
+
+
+def _adoption_steps(entry: DesiredSecret, docker_secret: DockerSecret) -> Steps:
+    *edits, adopt = adoption_steps(docker_secret)
+    if entry.leased:
+        # The step's own command is only offered for values that somebody writes to Vault.
+        adopt = replace(adopt, action=Shell(("vault-bridge", "adopt", entry.name)))
+    return (*edits, adopt)
