@@ -206,6 +206,8 @@ def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bo
     verdict = report.verdict
     records = list(filter(report.wanted.takes, verdict.records))
     notes = [*report.checked, *verdict.notes]
+    if report.unrecorded:
+        notes.append(f"there are no records {report.unrecorded}")
     if options.as_json:
         faults = [{"place": fault.place, "message": fault.message} for fault in verdict.faults]
         document = {
@@ -229,7 +231,8 @@ def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bo
         say(f"Not verified: {encode.line(gap)}", err=True)
     if not (verdict.faults or verdict.unverified):
         extent = "the period's" if verdict.losses else len(verdict.records)
-        say(f"Whole: {extent} records.", err=True)
+        limit = ", which do not cover the period" if report.unrecorded else ""
+        say(f"Whole: {extent} records{limit}.", err=True)
 
 
 def _print_records(records: Sequence[Record]) -> None:

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from bridge.evidence.chain import Record
 from bridge.evidence.overlap import in_use_after, windows_of
-from bridge.evidence.reader import moment_of
+from bridge.evidence.reader import moment_of, task_rows
 from bridge.evidence.validity import Validities, Validity, is_failed_revocation
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import Do
@@ -43,6 +43,7 @@ class Rotation:
         adopted: Whether it is a hand-made secret that was adopted, which rolls no service.
         rolled: When the first service was rolled to it; None if the records show none.
         converged: Whether any service has converged on it.
+        reached_service: Whether any service has had it, by a rollout or by a deploy.
         content_created: When its content was first written, if a record dates that.
         oldest_file: The file that has this date; None for a secret without ``files``.
         unchanged: Whether services already had content this recent, so that it is no rotation.
@@ -67,6 +68,7 @@ class Rotation:
     adopted: bool = False
     rolled: float | None = None
     converged: bool = False
+    reached_service: bool = False
     content_created: float | None = None
     oldest_file: str | None = None
     unchanged: bool = False
@@ -331,7 +333,9 @@ def _history(secret: str, records: Sequence[Record]) -> History:
     commands: dict[str, tuple[float, Mapping[str, object]]] = {}
     arrivals: list[tuple[float, str, int]] = []
     moves: list[tuple[float, str]] = []
+    newest_by_number: dict[int, Rotation] = {}  # a recreated path repeats numbers
     for record in records:
+        _mark_versions_of_services(record, newest_by_number)
         at, name, version = moment_of(record) or 0.0, record.get("rotation"), record.get("version")
         command = _command(record)
         if command:
@@ -348,6 +352,7 @@ def _history(secret: str, records: Sequence[Record]) -> History:
             number = record["former"]  # a rollback belongs to the version that it leaves
         if name not in rotations:
             rotations[name] = Rotation(name=name, secret=secret, version=number)
+            newest_by_number[number] = rotations[name]
         rotations[name].take(record, at)
     validities = Validities(records)
     windows = windows_of(records, validities)
@@ -365,6 +370,21 @@ def _history(secret: str, records: Sequence[Record]) -> History:
         moves=tuple(moves),
         in_use=in_use_after(records),
     )
+
+
+def _mark_versions_of_services(record: Record, by_number: Mapping[int, Rotation]) -> None:
+    """Mark the versions that a record shows on a service.
+
+    A deploy may have no record. The next rollout then names the version that it replaces.
+    """
+    numbers = [row.get("version") for row in task_rows(record)]
+    if record.get("act") in (Event.ROLLING, Event.MOVED_BY_OTHERS):
+        numbers.append(record.get("former"))
+    if record.get("act") == Event.MOVED_BY_OTHERS:
+        numbers.append(record.get("version"))
+    for number in numbers:
+        if isinstance(number, int) and number in by_number:
+            by_number[number].reached_service = True
 
 
 def _mark_first(rotations: Sequence[Rotation], records: Iterable[Record]) -> None:

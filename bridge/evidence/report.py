@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from bridge.encode import csv_text, markdown, markdown_code
 from bridge.evidence.chain import Record, Verdict
 from bridge.evidence.histories import History, Rotation, histories_of
-from bridge.evidence.reader import RecordFilter
+from bridge.evidence.reader import RecordFilter, moment_of
 from bridge.evidence.validity import Validity
 from bridge.model.text.times import duration_text, known_moment, timestamp
 from bridge.model.vault.view import writer_of
@@ -123,6 +123,20 @@ class Report:
         until = self.wanted.until
         return self.made if until is None else min(until, self.made)
 
+    @property
+    def unrecorded(self) -> str | None:
+        """The part of the period that lies before the first record, as "from … to …"."""
+        since = self.wanted.since
+        if since is None and self.wanted.until is None:
+            return None  # the period begins with the first record
+        first = next(filter(None, map(moment_of, self.verdict.records)), None)
+        if first is None or first >= self.end:
+            start = "its start" if since is None else timestamp(since)
+            return f"from {start} to {timestamp(self.end)}, which is the whole period"
+        if since is not None and since < first:
+            return f"from {timestamp(since)} to {timestamp(first)}, when the first one was written"
+        return None
+
 
 def page_of(report: Report) -> str:
     """Return a page in Markdown.
@@ -158,11 +172,15 @@ def _page(report: Report) -> Iterator[str]:
         yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
     elif verdict.unverified:
         yield f"**Not verified.** The {len(verdict.records)} records show no fault, but:"
-    elif verdict.losses:
+    elif verdict.losses and not report.unrecorded:
         yield "Yes, in this period. Versions and ages that date from outside it may lack records."
+    elif report.unrecorded:
+        yield f"**Not for this period.** The {len(verdict.records)} records have no gap, but:"
     else:
         yield f"Yes: {len(verdict.records)} records follow one another without a gap."
     yield ""
+    if report.unrecorded:
+        yield f"- **There are no records** {report.unrecorded}. Nothing is known about that time."
     yield from (f"- **Not verified:** {markdown(gap)}" for gap in verdict.unverified)
     yield from (f"- {markdown(note)}" for note in (*report.checked, *verdict.notes))
     yield from _secret_sections(report, histories, in_period)
@@ -185,7 +203,9 @@ def _summary(report: Report, histories: Sequence[History], in_period: set[str]) 
     versions = [rotation for secret_rotations in counted.values() for rotation in secret_rotations]
     secrets = counted.keys() | report.limits.keys()
     yield from ("", "## Summary", "")
-    yield f"- Evidence: {_wholeness(report.verdict)}."
+    yield f"- Evidence: {_wholeness(report)}."
+    if report.unrecorded:
+        yield f"- **No records** {report.unrecorded}."
     signed = report.verdict.signed
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
@@ -209,11 +229,15 @@ def _rotation_counts(versions: Sequence[Rotation], secrets: set[str]) -> Iterato
     yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
 
 
-def _wholeness(verdict: Verdict) -> str:
-    if verdict.faults:
+def _wholeness(report: Report) -> str:
+    if report.verdict.faults:
         return "**not whole**, so the figures below are not reliable"
-    if verdict.unverified:
+    if report.verdict.unverified:
         return "**not verified**, so the figures below may be incomplete"
+    if report.unrecorded:
+        return (
+            "**does not cover the period**, so the figures below leave out the time without records"
+        )
     return "whole"
 
 
@@ -499,7 +523,9 @@ def _result(rotation: Rotation) -> str:
         return "revocation failed" if has_failed else "revocation not confirmed"
     if rotation.failed:
         return "failed"
-    return "rollout not finished" if rotation.rolled else "not rolled out"
+    if rotation.rolled:
+        return "rollout not finished"
+    return "came with a deploy" if rotation.reached_service else "not rolled out"
 
 
 def _by_operator(rotation: Rotation) -> str:
