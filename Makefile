@@ -30,7 +30,7 @@ EVERYDAY := $(SHORT) and not servers and not simulation and not weekly
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -296,8 +296,11 @@ TOOLS := $(BUILT)/tools
 image: image-and-tools ## Build the image; its base's digest and its bill of materials go to build/image
 	@rm -rf $(TOOLS)
 
-install: image ## Build the image, and put its launcher `vault-bridge` into the PATH; as root on a swarm manager
+install: may-install image ## Build the image, and put its launcher `vault-bridge` into the PATH; as root on a swarm manager
 	@sh image/install.sh $(IMAGE)
+
+may-install:
+	@sh image/install.sh --check
 
 # TAG: the Git tag that is being released, if there is one.
 TAG :=

@@ -78,6 +78,14 @@ def test_a_write_whose_answer_is_lost_is_looked_up(scene):
     assert scene.code() == 0
 
 
+def test_a_clean_stop_replaces_the_error_of_the_last_cycle(scene):
+    scene.writer.resign("Failing", "is the engine running?")
+    scene.writer.resign("Failing", "no cycle has finished")
+    assert scene.read("bridge-status/default/bridge")["message"] == "is the engine running?"
+    scene.writer.resign("Stopped", "exited")
+    assert scene.read("bridge-status/default/bridge")["state"] == "Stopped"
+
+
 def test_a_former_leader_does_not_stop_the_heartbeat_of_its_successor(scene):
     successor = scene.new_writer()
     scene.cycle(writer=successor)

@@ -199,8 +199,7 @@ def judge_absence(instance: Instance) -> Verdict | None:
     if heartbeat.state != "Running":
         to_do = "" if heartbeat.state == "Conflict" else _retirement_advice(instance)
         message = f"{heartbeat.state}: {heartbeat.message}"
-        # A deadline means that credentials are at risk, which is no news to hold back.
-        at_first = "" if heartbeat.deadline else _RESTARTING.get(heartbeat.state, "")
+        at_first = _RESTARTING.get(heartbeat.state, "")
         return Verdict(Result.AWAY, message, to_do, instance.age, at_first=at_first)
     if late > 0:
         message = f"no heartbeat from {heartbeat.host} for {largest_unit(instance.age)}"
@@ -460,7 +459,7 @@ def _replaced_value(goal: Goal, status: SecretStatus) -> str:
     if status.replaced is not None:
         return f"v{status.replaced}"
     first = status.since or status.complete or goal.wanted
-    return f"the one in use before v{first.version}"
+    return f"the last one that worked before v{first.version}"
 
 
 def _judge_incomplete(goal: Goal, status: SecretStatus) -> Verdict:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import click
 import pytest
 
-from bridge.cli.wait.environment import connect
+from bridge.cli.wait.environment import connect, find_token
 from bridge.errors import LoginRefused
 from tests.support.answers import Reply, answers
 
@@ -84,3 +85,14 @@ def test_damaged_token_is_not_replaced_by_an_agents(sent, tmp_path):
     (tmp_path / ".vault-token").write_text("two words")
     with pytest.raises(LoginRefused, match="no token in"):
         sent("VAULT_AGENT_ADDR=A")
+
+
+@pytest.mark.parametrize("user", ["ops", ""])
+def test_a_missing_address_or_token_is_blamed_on_sudo(tmp_path, user):
+    environ = {"HOME": str(tmp_path), "SUDO_USER": user}
+    with pytest.raises(click.UsageError) as no_address, connect(environ):
+        pass
+    with pytest.raises(LoginRefused) as no_token:
+        find_token(environ)
+    for error in (no_address, no_token):
+        assert ("sudo -E" in str(error.value)) == bool(user)

@@ -78,6 +78,20 @@ def test_a_pause_behind_a_failure_gets_its_step_too(name, fields):
     assert last.endswith(f"/default command=resume{fields}")
 
 
+@pytest.mark.parametrize(
+    ("reason", "command"),
+    [
+        (Reason.ROLL_FAILED, "patch"),
+        (Reason.FIELD_MISSING, "patch"),
+        (Reason.PATH_MISSING, "put"),
+        (Reason.NO_VERSION, "put"),
+        (Reason.VERSION_DELETED, "put"),
+    ],
+)
+def test_a_write_keeps_the_other_fields_of_a_current_version(reason, command):
+    assert f"vault kv {command} secret/apps/db @fields.json" in to_do(held(reason), wanted("db"), 1)
+
+
 def test_a_version_that_all_tasks_have_is_not_called_held():
     assert "v2 is held" not in status_of(paused(swarm(RETIRED, BAKED))).summary
     assert "v2 is held" in status_of(paused(swarm(BAKED, {}, on=1))).summary

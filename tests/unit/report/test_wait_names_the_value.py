@@ -58,7 +58,11 @@ ROTATED = {SINCE: Since(3, created(3), rotated=True).write()}
         (swarm(RETIRED, BAKED), 2, ["v1"]),
         (swarm(RETIRED, FAILED | {UNUSED: BORN}, BAKED, on=3), 3, ["v1"]),
         (swarm(RETIRED, RETIRED, BAKED | {SAME: "id-db_v1"}, on=3), 3, ["v2"]),
-        (only(secret_of(3, labels=BAKED | ROTATED), current=3), 3, ["the one in use before v3"]),
+        (
+            only(secret_of(3, labels=BAKED | ROTATED), current=3),
+            3,
+            ["the last one that worked before v3"],
+        ),
     ],
     ids=["first", "first mirrored", "rotation", "after a failure", "kv rollback", "pruned"],
 )
@@ -74,7 +78,7 @@ def test_a_number_from_before_the_path_was_deleted_is_not_named():
     old = secret_of(1, labels=RETIRED, born="2026-01-01T00:00:00Z")
     old = replace(old, id="id-old", name="old")
     assert waited(only(old, secret_of(2, labels=BAKED), current=2), 2)[0] == [
-        "the one in use before v2"
+        "the last one that worked before v2"
     ]
 
 
@@ -82,6 +86,8 @@ def test_a_write_that_is_not_recent_is_said_first():
     _, (first, second) = waited(swarm(RETIRED, BAKED), 2, age=3 * 86400)
     assert "not recent" in first
     assert "3d ago" in first
+    assert "the value of v2 must stay valid" in first
+    assert "revoke" not in first
     assert "v1 may be revoked" in second
 
 
