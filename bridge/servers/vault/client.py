@@ -57,7 +57,7 @@ class Vault:
         self._owns_login = shared is None
         self._http = Http(settings, self._limit)
         self.namespace = settings.namespace
-        self._session = Session(self._http, self._login)
+        self._session = Session(self._http, self._login, settings.namespace)
         self.kv = Kv(self._session)
         self.folders = Folders(self._session)
         self.lists = Lists(self._session, self.kv)

@@ -128,15 +128,37 @@ class Documents:
 
 
 def mount_of(session: Session, path: str) -> tuple[str, str]:
+    """Return the mount that serves a path, and its engine type; see ``find_mount``."""
+    return find_mount(session.read, path, in_namespace=bool(session.namespace))
+
+
+def find_mount(read: Callable[[str], Any], path: str, *, in_namespace: bool) -> tuple[str, str]:
     """Return the mount that serves a path, and its engine type, such as ``kv1`` or ``kv2``.
 
+    The mount is named as the path begins, so that of a child namespace is ``team/kv``.
     Both are empty if there is no such mount, or the token may do nothing in it.
     """
-    try:
-        mount = data_of(session.read(f"sys/internal/ui/mounts/{quote(path)}"))
-    except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
-        return "", ""
-    return str(mount.get("path", "")).strip("/"), _engine(mount)
+    segments = path.split("/")
+    # OpenBao shows a child namespace's mount to a token of the parent only in the child's `sys/`.
+    depths = range(max(len(segments) - 1, 1)) if in_namespace else range(1)
+    for depth in depths:
+        child = "".join(f"{segment}/" for segment in segments[:depth])
+        below = path.removeprefix(child)
+        try:
+            mount = data_of(read(quote(f"{child}sys/internal/ui/mounts/{below}")))
+        except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
+            continue
+        if name := _start_of(below, str(mount.get("path", ""))):
+            return child + name, _engine(mount)
+    return "", ""
+
+
+def _start_of(path: str, mount: str) -> str | None:
+    """Return the mount as the path names it. Vault puts all namespaces before a child's mount."""
+    name = mount.strip("/")
+    while name and not f"{path}/".startswith(f"{name}/"):
+        name = name.partition("/")[2]
+    return name or None
 
 
 def kv2_mounts(session: Session) -> list[str]:

@@ -32,14 +32,16 @@ class Session:
     does not accept the bridge's credential, and ``HttpError`` for a refusal by Vault.
 
     Attributes:
+        namespace: The namespace of its requests; empty for the root namespace.
         reads: hvac's API for requests that may be repeated; it retries after transient errors.
         once: hvac's API for reads without retries.
         writes: hvac's API for writes, which are sent once.
         paged_folders: The folders that have denied a list of all their names at once.
     """
 
-    def __init__(self, http: Http, login: Login) -> None:
+    def __init__(self, http: Http, login: Login, namespace: str = "") -> None:
         self.http = http
+        self.namespace = namespace
         self.login = login
         self.reads = Api(partial(self._send, patient=True))
         self.once = Api(self._send)
