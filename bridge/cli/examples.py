@@ -10,9 +10,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
             "vault-bridge init --guard --address https://vault.example.net:8200"
             " --secret db_password=shop/db:password@shop_api"
         ),
-        "Also write the policy and an AppRole to Vault": (
-            "vault-bridge init --existing --apply --admin-token-env VAULT_TOKEN"
-        ),
+        "Also write the policy and an AppRole to Vault": ("vault-bridge init --existing --apply"),
     },
     "deploy": {
         "Apply an edit of the configuration": "vault-bridge deploy",

@@ -80,7 +80,9 @@ class SiteWithVault(Site):
         self.sh(EXAMPLE)
         (options,) = re.findall(r"```text\n(.*)\n```", sections(PAGE)["Install"])
         address = options.partition(" --network")[0]
-        assert "--network" in self.sh(instead(INIT, {" init ": f" init {address} "}), 4)
+        for token, code in (("", 2), ("--admin-token-env VAULT_TOKEN", 4)):
+            without_network = instead(INIT, {" init ": f" init {address} {token} "})
+            assert "--network" in self.sh(without_network, code)
         self.sh(instead(INIT, {" init ": f" init {options} "}))
         self.hurry()
         self.manager.edit("bridge.yml", "interval: 4s", "interval: 12s")  # each starts a program

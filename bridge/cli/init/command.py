@@ -91,7 +91,9 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     envvar="DOCKER_HOST",
     help="Docker engine that this command connects to. Default: $DOCKER_HOST, or Docker's context.",
 )
-@_option("--mount", metavar="PATH", help="Mount of the KV engine. Default: secret.")
+@_option(
+    "--mount", metavar="PATH", help="KV v2 mount for the secrets and the status. Default: secret."
+)
 @click.option(
     "--secret",
     "secrets",
@@ -158,12 +160,12 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     "--admin-token-file",
     metavar="FILE",
     type=click.Path(),
-    help="File with an administrator's token, for --apply.",
+    help="File with an administrator's token, for --apply. Default: the token of `vault`.",
 )
 @_option(
     "--admin-token-env",
     metavar="NAME",
-    help="Environment variable with that token, such as VAULT_TOKEN.",
+    help="Environment variable with that token.",
 )
 @click.option(
     "--docker-secrets",
@@ -187,11 +189,15 @@ def init(options: Options, /, **given: Any) -> None:
     Vault, and the stack. It writes nothing to Vault or the swarm without `--apply`, which needs an
     administrator's token. It never prints the secret id.
 
+    `--apply` finds the token as `vault` does, in $VAULT_TOKEN or ~/.vault-token, and sends it only
+    to $VAULT_ADDR. For another address, name a token with `--admin-token-env` or
+    `--admin-token-file`.
+
     With `--existing` it takes the answers from the existing configuration, and does not change that
     file. It also leaves an existing stack that differs, unless `--force` is given. It prints no
     commands for a login that exists.
     """
-    from bridge.cli.init.grant import token_of
+    from bridge.cli.init.mounts import mount_warnings
 
     init_options = environment.filled(Given(**given))
     answers, configuration, files = _answers_and_configuration(options, init_options)
@@ -215,9 +221,9 @@ def init(options: Options, /, **given: Any) -> None:
     if init_options.apply:
         if answers.stack and not login.lacks("secret_id"):
             init_options = replace(init_options, to_docker_secrets=True)  # the login is there
-        token = token_of(init_options.admin_token_file, init_options.admin_token_env)
-        with _open_grant_for(configuration, answers, init_options, token) as grant:
-            say("\n".join(grant.lines()), err=True)
+        with _open_grant_for(configuration, answers, init_options) as grant:
+            warnings = mount_warnings(grant.admin, configuration, existing=init_options.existing)
+            say("\n".join([*grant.lines(), *warnings]), err=True)
             written = _write_files(files, init_options, modes)
             if _confirm_write(grant, init_options):
                 grant.carry_out(lambda line: say(line, err=True))
@@ -397,12 +403,16 @@ def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -
 
 @contextmanager
 def _open_grant_for(
-    configuration: Configuration, answers: Answers, given: Given, token: str
+    configuration: Configuration, answers: Answers, given: Given
 ) -> Iterator[Grant]:
     """Yield the pending writes to Vault."""
-    from bridge.cli.init.grant import open_grant
+    from bridge.cli.init.grant import open_grant, token_of
 
     vault = networks.operators_connection(configuration.settings.vault, answers, given)
+    if given.names_token:
+        token = token_of(given.admin_token_file, given.admin_token_env)
+    else:
+        token = environment.own_token(vault.address)
     with (
         _open_store(configuration, answers, given) as store,
         networks.advising_network_option(vault, answers),

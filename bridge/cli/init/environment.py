@@ -35,7 +35,9 @@ def filled(given: Given) -> Given:
         return given if Path(ca).is_dir() else replace(given, ca=given.ca or ca)
     options = {"address": given.address, "namespace": given.namespace, "ca_file": given.ca}
     answered = {key for key, value in options.items() if value}
-    messages = list(variables.ignored({*answered, TOKEN}))  # an option names the token
+    if not given.apply or given.names_token:
+        answered.add(TOKEN)
+    messages = list(variables.ignored(answered))
     address = given.address or settings.get("address", "")
     namespace = given.namespace or settings.get("namespace", "")
     given = with_first_answers(replace(given, address=address, namespace=namespace))
@@ -73,6 +75,30 @@ def connection_keys() -> dict[str, str]:
 def has_another_address(address: str) -> bool:
     """Return whether the operator's variables name an address, and not this one."""
     return _variables().settings.get("address", address).rstrip("/") != address.rstrip("/")
+
+
+def own_token(address: str) -> str:
+    """Return the token that ``vault`` would send to this address. Raises ``click.UsageError``."""
+    from bridge.cli.wait.environment import find_token
+    from bridge.errors import LoginRefused
+
+    variables = _variables()
+    options = "--admin-token-env NAME or --admin-token-file FILE"
+    variable = variables.variable_for("address")
+    # The token belongs to the environment's server. Any other one could use it there.
+    if variable is None or has_another_address(address):
+        state = f"${variable} names another server" if variable else "$VAULT_ADDR is not set"
+        raise click.UsageError(
+            f"--apply needs an administrator's token for {address}. Your own is not sent there,"
+            f" since {state}. Export that address and log in, or name a token with {options}."
+            " If that is Vault's address inside the swarm, name its network with --network"
+        )
+    try:
+        return find_token(variables.under_vault_names, variables.tool)
+    except LoginRefused as error:
+        raise click.UsageError(
+            f"--apply needs an administrator's token: {error}. Or name one with {options}"
+        ) from None
 
 
 def without_unused_agent() -> dict[str, str]:

@@ -269,12 +269,9 @@ def _missing_parts(admin: Admin, role: str, store: Place, *, force: bool) -> tup
 
 
 def token_of(file: str, variable: str) -> str:
-    """Return the administrator's token. Raises ``click.UsageError``, which never quotes it."""
+    """Return the token that an option names. Raises ``click.UsageError``, without the token."""
     if bool(file) == bool(variable):
-        raise click.UsageError(
-            "--apply needs an administrator's token: --admin-token-file FILE, or"
-            " --admin-token-env VAULT_TOKEN"
-        )
+        raise click.UsageError("give either --admin-token-file or --admin-token-env")
     with reading(file):
         text = read_text(file).strip() if file else os.environ.get(variable, "").strip()
     if not text or not all("!" <= letter <= "~" for letter in text):

@@ -63,6 +63,11 @@ class Given:
     networks: tuple[str, ...] = ()
 
     @property
+    def names_token(self) -> bool:
+        """Whether an option says where the administrator's token is."""
+        return bool(self.admin_token_file or self.admin_token_env)
+
+    @property
     def writes_stack(self) -> bool:
         """Whether an option asks for the stack's files."""
         return bool(self.write_stack or self.publish or self.guard)

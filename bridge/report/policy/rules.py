@@ -301,7 +301,20 @@ def commands(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) 
         for n, name in enumerate(names, 1)
     )
     custody = _custody_commands(vault) if vault.custody and creds_rules(desired) else ()
-    return *namespace_commands(vault), *first, *custody, login_command(desired, vault, kept)
+    login = (*enable_commands(vault), login_command(desired, vault, kept))
+    return *namespace_commands(vault), *first, *custody, *login
+
+
+def enable_commands(vault: VaultSettings) -> tuple[str, ...]:
+    """Return the command that enables AppRole unless Vault has it; none for other methods."""
+    if not vault.auth.secret_id:
+        return ()
+    mount = vault.auth.mount
+    # Most administrators may list the auth methods, and only some may read a single one.
+    listed = encode.shell("vault", "read", f"-field={mount}/", "sys/auth")
+    readable = encode.shell("vault", "read", f"sys/auth/{mount}")
+    enable = encode.shell("vault", "auth", "enable", f"-path={mount}", "approle")
+    return (f"{{ {listed} || {readable}; }} >/dev/null 2>&1 || {enable}",)
 
 
 def namespace_commands(vault: VaultSettings) -> tuple[str, ...]:

@@ -15,6 +15,7 @@ from bridge.report.policy.hcl import NoPolicy
 from bridge.report.policy.rules import (
     creds_rules,
     custody_name,
+    enable_commands,
     login_command,
     login_role,
     namespace_commands,
@@ -95,9 +96,7 @@ def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iter
     if not vault.auth.secret_id:
         yield from ("", *([_BIND] if role else []), command)
         return
-    mount = vault.auth.mount
-    yield from ("", f"vault read {encode.shell(f'sys/auth/{mount}')} >/dev/null 2>&1 ||")
-    yield f"  vault auth enable -path={encode.shell(mount)} approle"
+    yield from ("", "# Enable AppRole, unless Vault has it already.", *enable_commands(vault))
     yield from ("", _BIND, command, "")
     yield "# Then put the role id and a secret id into the bridge's files or Docker secrets:"
     yield encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}")

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
@@ -18,7 +19,10 @@ from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.runtime.clock import boot_clock
+from bridge.servers.vault.documents import find_mount
 from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
+
+_AUTH_METHODS = "sys/auth"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +48,7 @@ class Admin:
             settings = replace(settings, auth=TokenFile(""))
         self._http = Http(settings, RateLimit(settings.max_rps, boot_clock, retries=True))
         self._token = token
+        self._in_namespace = bool(settings.namespace)
 
     def close(self) -> None:
         """Close the connections."""
@@ -51,6 +56,28 @@ class Admin:
 
     def find(self, path: str) -> Json | None:
         """Return the ``data`` at an API path; None if the path does not exist."""
+        if path.startswith(f"{_AUTH_METHODS}/"):
+            return self._find_auth_method(path)
+        return self._find(path)
+
+    def mount_of(self, path: str) -> tuple[str, str]:
+        """Return the mount that serves a path, and its engine type; empty if Vault hides it."""
+        read = partial(self._http.get, token=self._token)
+        return find_mount(read, path, in_namespace=self._in_namespace)
+
+    def _find_auth_method(self, path: str) -> Json | None:
+        """Most administrators may list the auth methods, and only some may read a single one."""
+        try:
+            methods = self._find(_AUTH_METHODS) or {}
+        except VaultRefused as refused_list:
+            try:
+                return self._find(path)
+            except VaultRefused:
+                raise refused_list from None
+        method: Json | None = methods.get(f"{path.removeprefix(f'{_AUTH_METHODS}/')}/")
+        return method
+
+    def _find(self, path: str) -> Json | None:
         try:
             answer = self._http.get(quote(path), self._token)
         except HttpError as error:
@@ -98,11 +125,15 @@ def _is_absent(error: HttpError, path: str) -> bool:
 
 def _refusal(error: HttpError, path: str, capability: str) -> VaultRefused:
     if error.forbidden:
+        needed = f"`{capability}`"
+        if capability == "update" and path.startswith(f"{_AUTH_METHODS}/"):
+            needed += " and `sudo`"
         return VaultRefused(
             Reason.PERMISSION_DENIED,
             f"Vault refuses the administrator's token at {path}",
-            hint=f'it is dead, has no `{capability}` on "{path}", belongs to another namespace, or'
-            " is bound to other addresses (`token_bound_cidrs`)",
+            hint=f'it is dead, has no {needed} on "{path}", belongs to another namespace, or'
+            " is bound to other addresses (`token_bound_cidrs`). docs/reference/vault-rights.md"
+            " lists what it needs",
         )
     return VaultRefused(
         Reason.VAULT_REFUSED, f"Vault refuses {capability} of {path} ({error.text})"
