@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Collection, Sequence
 from contextlib import closing, suppress
 from functools import partial
@@ -22,12 +23,13 @@ from bridge.config import load
 from bridge.config.add_key import with_key
 from bridge.config.docker_context import current_engine
 from bridge.config.include import read_whole
+from bridge.config.kv_mounts import DEFAULT_MOUNT, own_mount
 from bridge.errors import Exit
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.model.swarm.engine_rights import GUARDED
 from bridge.model.versions.source import Source
-from bridge.operate.copy_values import Copier, Outcome, Result, require_kv2
+from bridge.operate.copy_values import Copier, Outcome, Result, deletion_after_copy, require_kv2
 from bridge.operate.locate import ValueInUse
 from bridge.runtime.processes import is_launched, this_host
 from bridge.servers.swarm import Swarm
@@ -45,6 +47,7 @@ def copy_values(
         say("Warning: --from got no tar archive with a file.", err=True)
     configuration = load(options.config, bridges_environment())
     paths = _by_path(find_values(configuration, names), names)
+    _warn_of_default_mount(paths, configuration.settings.vault)
 
     outcomes: list[Outcome] = []
     engine = _operators_engine(configuration.settings.docker)
@@ -61,10 +64,14 @@ def copy_values(
             dry_run=dry_run,
         )
         for source, of_path in paths.items():
-            for outcome in copier.copy(source, of_path):
-                outcomes.append(outcome)
-                if not options.as_json:
+            results = copier.copy(source, of_path)
+            outcomes += results
+            if not options.as_json:
+                for outcome in results:
                     say(_describe(outcome, dry_run=dry_run))
+            has_value = any(outcome.result is not Result.LEFT for outcome in results)
+            if has_value and (warning := deletion_after_copy(vault, source, time.time())):
+                say(f"Warning: {warning}.", err=True)
 
     next_step = _next_step(outcomes, options.config, names, dry_run=dry_run)
     if options.as_json:
@@ -86,6 +93,19 @@ def _by_path(values: list[ValueInUse], names: Collection[str]) -> dict[Source, l
         if value.secret.source in paths:
             paths[value.secret.source].append(value)
     return paths
+
+
+def _warn_of_default_mount(paths: Collection[Source], vault: VaultSettings) -> None:
+    """Entries that were converted without the configuration may name another team's mount."""
+    mount = own_mount(vault)
+    in_default = [str(source) for source in paths if source.mount == DEFAULT_MOUNT]
+    if in_default and mount != DEFAULT_MOUNT:
+        say(
+            f"Warning: this installation's mount is {mount}/, but these paths are in"
+            f" {DEFAULT_MOUNT}/: {', '.join(in_default)}. If that is a mistake, correct `mount` in"
+            " their entries, and remove what was copied with `vault kv metadata delete`.",
+            err=True,
+        )
 
 
 def _operators_engine(configured: DockerSettings) -> DockerSettings:

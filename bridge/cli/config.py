@@ -57,7 +57,8 @@ def show(options: Options, *, resolved: bool) -> None:
     help="Name of the stack. Default: the `name` in its file; without a file, all services.",
 )
 @click.option(
-    "--mount", default="secret", show_default=True, help="Where the KV engine is mounted."
+    "--mount",
+    help="Where the KV engine is mounted. Default: the mount of `vault.status`, or else secret.",
 )
 @click.option(
     "--path",
@@ -80,7 +81,7 @@ def convert(
     *,
     file: str | None,
     stack: str,
-    mount: str,
+    mount: str | None,
     path: str,
     field: str,
     more: tuple[str, ...] = (),
@@ -108,6 +109,7 @@ def convert(
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.
     """
+    from bridge.cli.proposed_mount import proposed_mount
     from bridge.setup import from_compose
 
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
@@ -117,6 +119,8 @@ def convert(
     )
     if not compose_stack.name or "$" in compose_stack.name:
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
+    if mount is None:
+        mount = proposed_mount(options, "To use another one, give --mount")
     result = from_compose.convert(
         compose_stack, mount, path, field, alias=not no_alias, services=not no_services
     )

@@ -98,6 +98,7 @@ def leave(options: Options, /, **given: Any) -> None:
 def _print_script(
     action: Literal["setup", "leave"], options: Options, given: dict[str, Any]
 ) -> None:
+    from bridge.cli.proposed_mount import proposed_mount
     from bridge.setup.database_scripts.options import ScriptOptions
     from bridge.setup.database_scripts.script import database_script
 
@@ -105,6 +106,8 @@ def _print_script(
         given["kind"] = "postgresql"
     if given["name"] is None:
         given["name"] = given["database"]
+    if action == "setup":
+        given["kv_mount"] = proposed_mount(options, "Check `rotate_on` in the entry that it prints")
     script = database_script(action, ScriptOptions(**given))
     if options.as_json:
         print_json({"script": script})

@@ -16,6 +16,7 @@ from bridge.config import schema
 from bridge.config.defaults import fill_in
 from bridge.config.docker_context import current_engine
 from bridge.config.include import read_whole
+from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.rules import contradictions, doubts, lacking_field
 from bridge.config.schema import own_paths
 from bridge.config.secrets import (
@@ -138,7 +139,9 @@ def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuratio
     settings = _settings(document, folder)
     rules = service_rules(source.data, document.rollout.services)
     desired = _desired(document, tuple(secrets), probes_of(document.verify, folder), rules)
-    return Configuration(desired, settings, doubts(source, document.vault.address), ignored)
+    warnings = doubts(source, document.vault.address)
+    warnings += tuple(default_mount_warnings(source, desired, settings.vault))
+    return Configuration(desired, settings, warnings, ignored)
 
 
 def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> SwarmPart:

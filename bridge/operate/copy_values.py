@@ -10,13 +10,13 @@ from __future__ import annotations
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from urllib.parse import quote
 
 from bridge import encode
-from bridge.errors import ContentRefused, VaultRefused
-from bridge.model.configuration.desired import DesiredSecret
+from bridge.errors import NOT_UNDERSTOOD, ContentRefused, VaultError, VaultRefused
+from bridge.model.configuration.desired import DesiredSecret, TrailingNewline
 from bridge.model.content.newlines import newline_variants
 from bridge.model.content.payload import MAX_BYTES, Concealed, render
 from bridge.model.versions.source import Source
@@ -27,6 +27,8 @@ from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, WrittenMeanwhile, mount_of
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import data_of
+from bridge.sources.kv.expiry import scheduled_deletion
+from bridge.sources.kv.metadata import read_document
 
 
 class Result(StrEnum):
@@ -87,6 +89,21 @@ def require_kv2(vault: Vault, source: Source) -> None:
         f"your token finds no KV v2 engine at {source.mount}/, so nothing was written",
         hint="correct `mount`, or log in with a token that may write there",
     )
+
+
+def deletion_after_copy(vault: Vault, source: Source, now: float) -> str | None:
+    """Return a warning if Vault will delete a path's value by itself; None if that is unknown."""
+    with suppress(VaultError, HttpError, *NOT_UNDERSTOOD):
+        if metadata := Documents(vault.session, source.mount).metadata(source.place):
+            return scheduled_deletion(source, read_document(metadata), now)
+        # In a dry run there is no version yet, so only the mount's settings show it.
+        settings = data_of(vault.session.read(f"{quote(source.mount)}/config"))
+        if (lifetime := settings["delete_version_after"]) != "0s":
+            return (
+                f"Vault would delete the value of {source} after {lifetime}, because of"
+                f" `delete_version_after`. Set it to 0s at {source.mount}/config before you copy"
+            )
+    return None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -172,12 +189,19 @@ class Copier:
             if self._first_confirmed(value, newline_variants(stored)):
                 message = (
                     f"{value.secret.source} exists already, and differs only in a trailing newline."
-                    " Give the entry a `trailing_newline` that makes them equal"
+                    f" {self._newline_remedy(value, fields or {})}"
                 )
                 return Outcome(value, Result.LEFT, message)
         state = "has no current version" if fields is None else "does not have this value"
         message = f"{value.secret.source} exists already, and {state}"
         return Outcome(value, Result.LEFT, f"{message}. Give the entry another `path`")
+
+    def _newline_remedy(self, value: ValueInUse, fields: dict[str, object]) -> str:
+        for setting in TrailingNewline:
+            content = replace(value.content, trailing_newline=setting)
+            if self._first_confirmed(value, [render(fields, content)]):
+                return f"Give the entry `trailing_newline: {setting.value}`"
+        return "No `trailing_newline` makes them equal, so give the entry another `path`"
 
     def _first_confirmed(
         self, value: ValueInUse, candidates: Iterable[Concealed | None]

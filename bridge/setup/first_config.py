@@ -154,7 +154,7 @@ rollout:
 _EXAMPLE = """\
 secrets:
 #   db_password:            # becomes the Docker secrets db_password_v1, db_password_v2, ...
-#     kv: {mount: secret, path: shop/db, field: password}
+#     kv: {{mount: {mount}, path: shop/db, field: password}}
 #     alias: true           # also keep a Docker secret db_password up to date, for stack files
 """
 
@@ -224,7 +224,7 @@ def _poll_lines(answers: Answers) -> Iterator[str]:
 
 def _secret_lines(answers: Answers) -> Iterator[str]:
     if not (answers.secrets or answers.databases):
-        yield _EXAMPLE
+        yield _EXAMPLE.format(mount=scalar(answers.mount))
         return
     yield "secrets:                    # NAME becomes the Docker secrets NAME_v1, NAME_v2, ..."
     for secret in answers.secrets:

@@ -193,7 +193,7 @@ def test_the_advice_fits_a_missing_path_and_a_missing_newline(lab):
     values = _in_use(lab, "db")
     assert "adopt --copy" in lab.run("adopt", code=3).stderr
     lab.vault.write(lab.mount, "db", password=values["db"].decode().strip())
-    assert "`trailing_newline`" in _copy(lab, code=3)
+    assert "`trailing_newline: add`" in _copy(lab, code=3)
     lab.change("db", trailing_newline="add")
     assert _results(lab) == {"db": "present"}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.errors import NOT_UNDERSTOOD, Exit, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Role, VaultFolder, VaultPath
 from bridge.model.configuration.desired import Desired, KvLease, Tree
@@ -17,6 +17,7 @@ from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import Kind, Together, keys_of
+from bridge.sources.kv.expiry import scheduled_deletion
 from bridge.sources.kv.metadata import read_document as read_document  # noqa: PLC0414 - released
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.validation import Mistakes, mapping, of_template
@@ -185,6 +186,8 @@ class Kv(Kind[KvPath, KvSection]):
             return
         if isinstance(current, Identity):
             yield Finding(Level.OK, where, f"{source} is at version {current.version}")
+            if warning := scheduled_deletion(source, seen, now):
+                yield Finding(Level.WARNING, where, warning)
         else:
             reason, message = current
             yield Finding(Level.ERROR, where, f"{reason}: {message}", Exit.HELD)
@@ -258,13 +261,26 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
         self, vault: Vault, source: KvPrefix, seen: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report how many paths each tree has, and whether they may be read."""
-        del now
         if not isinstance(seen, PathList):
             return
         for number, tree in enumerate(desired.trees):
             if tree.place == source:
                 paths = [path for path in seen.paths if tree.has(path)]
                 yield from _check_tree(vault, tree, f"trees.{number}", paths, seen)
+                if paths:
+                    yield from _check_deletion(
+                        vault, source.below(paths[0]), f"trees.{number}", now
+                    )
+
+
+def _check_deletion(vault: Vault, sample: Source, where: str, now: float) -> Iterator[Finding]:
+    """Report ``delete_version_after`` for a tree. One path shows the setting of its mount."""
+    try:
+        document = read_document(vault.kv.metadata(sample))
+    except (VaultError, *NOT_UNDERSTOOD):
+        return  # other checks report an outage and missing rights
+    if warning := scheduled_deletion(sample, document, now):
+        yield Finding(Level.WARNING, where, f"{warning}. Check the tree's other paths too")
 
 
 def _check_tree(
