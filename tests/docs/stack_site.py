@@ -50,9 +50,15 @@ INIT, _, DEPLOY = instead(_INSTALLATION, {"make install": INSTALL}).strip().rpar
 
 
 class Site:
-    """Managers, a Vault with a private CA, and the steps of an operator on the first manager."""
+    """Managers, a Vault with a private CA, and the steps of an operator on the first manager.
 
-    def __init__(self, exit_stack, folder, managers, postgres, *, workers=0, **engine):
+    Args:
+        company: Sets up that Vault as a ``Company``. Without it, the operator has root's token.
+    """
+
+    def __init__(
+        self, exit_stack, folder, managers, postgres, *, workers=0, company=None, **engine
+    ):
         nodes = MultiNodeSwarm(folder / "nodes", managers=managers, workers=workers, **engine)
         self.nodes, self.folder = exit_stack.enter_context(closing(nodes)), folder
         self.swarm = nodes.engine("m1")
@@ -68,11 +74,17 @@ class Site:
             exit_stack.enter_context(closing(Relay(nodes.namespace("m1"), *server)))
         self.exit_stack, self.postgres = exit_stack, postgres
         login = {"VAULT_ADDR": f"https://{address}:{port}", "VAULT_TOKEN": self.vault.token}
+        if company:
+            self.company = company(self.vault)
+            login["VAULT_TOKEN"] = self.company.administrator
+        if self.vault.namespace:
+            login["VAULT_NAMESPACE"] = self.vault.namespace
         login |= postgres.environ()
         self.manager = Manager(nodes, "m1", folder / "home", VAULT_CACERT=str(ca), **login)
         self.sh = self.manager.sh
         exit_stack.enter_context(ssh_to_nodes(nodes, self.manager.home / "tools/ssh"))
-        self.sh("vault secrets list | grep ^secret/ || vault secrets enable -path=secret kv-v2")
+        if not company:
+            self.sh("vault secrets list | grep ^secret/ || vault secrets enable -path=secret kv-v2")
 
     @cached_property
     def database(self):

@@ -1,9 +1,13 @@
-"""A team that rotates by hand follows the pages for a week, through the launcher and the guard."""
+"""A team that rotates by hand follows the pages for a week, through the launcher and the guard.
+
+Its Vault is a company's: see ``Company``.
+"""
 
 from __future__ import annotations
 
 import re
 import uuid
+from functools import partial
 
 import pytest
 import yaml
@@ -23,6 +27,7 @@ from tests.docs.hand_rotated import (
 from tests.docs.pages import blocks, for_a_test, script_of, sections, steps, yaml_blocks
 from tests.docs.printed import assert_shows_the_examples
 from tests.docs.stack_site import DATABASE, LEAVE, site
+from tests.support.company import MOUNT, Company, documented_rights
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
 
@@ -30,6 +35,7 @@ __all__ = ["site"]  # fixtures
 
 pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
 
+_NAMESPACE = "retail"
 _LOGIN_STEPS = ("vault write", "docker secret create")
 
 
@@ -40,6 +46,17 @@ def _example(step, language):
 
 def _assert_shows_the_example(output, step):
     assert_shows_the_examples(output, sections(PAGE)[step])
+
+
+def _for_the_company(text):
+    """Change a page's commands or entries as the page on rights says for such a mount."""
+    text = re.sub(r"(?<![\w/-])secret/", f"{MOUNT}/", text)
+    text = re.sub(r"mount: secret\b", f"mount: {MOUNT}", text)
+    text = re.sub(
+        r"vault-bridge init (?!.*--existing)", f"vault-bridge init --mount {MOUNT} ", text
+    )
+    current = r"$(vault kv metadata get \2 | sed -n 's/^current_version *//p')"
+    return re.sub(r"(vault kv put) (\S+)", rf"\1 -cas={current} \2", text)
 
 
 class Team:
@@ -62,13 +79,27 @@ class Team:
         self.deploy()
 
     def sh(self, script, code=0):
-        output = self._run(script, code)
+        """Run a page's commands, and return their output with the page's name for the mount."""
+        output = self._run(_for_the_company(script), code)
         assert self.canary not in output
-        assert self.site.vault.token not in output
+        assert self.site.manager.environ["VAULT_TOKEN"] not in output
+        assert not re.search(r"(?<![\w/-])secret/|mount: .?secret\b", output)
+        self.site.company.assert_other_team_is_untouched()
+        output = output.replace(MOUNT, "secret").replace(f" (namespace {_NAMESPACE})", "")
         # `deploy` shows the edits of the configuration as a diff.
         messages = re.sub(r"(?m)^@@.*\n(?:[-+ ].*\n)*", "", output)
         self.needless_advice += [(script, step) for step in self.done if step in messages]
         return output
+
+    def as_security_team(self, script):
+        environ = self.site.manager.environ
+        administrator = environ["VAULT_TOKEN"]
+        reader_policy = self._run("vault-bridge policy --reader 2>/dev/null")
+        environ["VAULT_TOKEN"] = self.site.company.security_token(reader_policy)
+        try:
+            return self.sh(script)
+        finally:
+            environ["VAULT_TOKEN"] = administrator
 
     def _runnable(self, text):
         stack = yaml.safe_load(text)
@@ -131,11 +162,13 @@ class Team:
         tasks = self.task_ids()
         hand_rotated.install(self.site)
         output = self.site.follow(PAGE, CONVERT)
-        assert yaml.safe_load(self.entries_file().read_text()) == yaml.safe_load(ENTRIES)
+        proposed = yaml.safe_load(self.entries_file().read_text())
+        assert proposed == yaml.safe_load(_for_the_company(ENTRIES))
         for line in _example(NAME_ALIASES, "diff").splitlines():
             assert not line.startswith("+") or line[1:] in output
         entries = self.entries_file()
-        entries.write_text(patched(entries.read_text(), _example(CONVERT, "diff")))
+        joined = _for_the_company(_example(CONVERT, "diff"))
+        entries.write_text(patched(entries.read_text(), joined))
         self.site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{KINDS}")
         self.done.append("kind: job")
 
@@ -151,7 +184,7 @@ class Team:
         assert self.task_ids() == tasks
 
     def rotate(self, value):
-        output = self.sh(f"new={value}\n{script_of(PAGE, ROTATE)}")
+        output = self.as_security_team(f"new={value}\n{script_of(PAGE, ROTATE)}")
         for name in self.servers():
             assert set(self.swarm.read(name, "api_key")) == {value}
         self.settle()
@@ -165,11 +198,14 @@ class Team:
         self.done.append("external: true, name:")
         self.settle()
         assert [self.site.file(target) for target in targets] == contents
+        # The forgotten service has the current key now, and the bridge must leave it there.
+        (key,) = set(self.swarm.read("shop_pay", "api_key"))
+        assert key.strip() == f"{self.canary}-api_key_v3"
 
     def replace_the_certificate(self):
         self.sh("echo new-cert > tls.crt; echo new-key > tls.key")
         step = "Replace the certificate"
-        _assert_shows_the_example(self.site.follow(PAGE, step), step)
+        _assert_shows_the_example(self.as_security_team(script_of(PAGE, step)), step)
         assert self.site.file("tls.crt").strip() == "new-cert"
         assert self.site.file("tls.key").strip() == "new-key"
 
@@ -178,7 +214,7 @@ class Team:
         del self.stack["services"]["migrate"]
         self.deploy()
         self.settle()
-        self.sh("vault-bridge wait secret/shop/db_password")
+        self.as_security_team("vault-bridge wait secret/shop/db_password")
 
     def move_to_a_dynamic_role(self):
         script, role, entry, policy, alias, rotate = steps(DATABASE)
@@ -225,25 +261,34 @@ class Team:
         self.assert_files_follow_the_stack_file()
         assert self.site.logs_in() == "shop_static"
         assert sorted(self.sh("docker service ls --format '{{.Name}}'").split()) == self.servers()
+        assert self.site.vault.call("LIST", f"{MOUNT}/metadata")["data"]["keys"] == ["shop/"]
 
 
 def _first_days(site):
     team = Team(site)
     team.move_in()
-    _assert_shows_the_example(team.rotate("second"), ROTATE)
     team.deploy_the_edited_file()
+    _assert_shows_the_example(team.rotate("second"), ROTATE)
     team.replace_the_certificate()
     team.take_a_secret_away_and_remove_a_service()
     return team
 
 
 def test_the_first_days(site):
-    assert _first_days(site(1)).needless_advice == []
+    assert _first_days(site(1, company=Company)).needless_advice == []
+
+
+def test_the_first_days_in_a_namespace(site, vault):
+    if not vault.has_namespaces():
+        pytest.skip("HashiCorp Vault has namespaces only with a licence")
+    company = partial(Company, namespace=_NAMESPACE)
+    assert _first_days(site(1, company=company)).needless_advice == []
 
 
 @pytest.mark.acceptance
 def test_the_whole_week_with_a_worker_node(site):
-    team = _first_days(site(1, workers=1))
+    rights = documented_rights("To install and move in", "To set up a database", "To leave")
+    team = _first_days(site(1, workers=1, company=partial(Company, rights=rights)))
     team.move_to_a_dynamic_role()
     team.remove_the_former_entry()
     team.publish_the_page()

@@ -37,17 +37,21 @@ class VaultApi:
 
     Attributes:
         token: Root's.
+        namespace: The namespace of ``call``; empty for the root namespace.
     """
 
     def __init__(self, address: str) -> None:
         self.address = address
         self.token = ""
+        self.namespace = ""
         self._http = requests.Session()
         self._http.trust_env = False
 
     def call(self, method: str, path: str, body: Json | None = None, token: str = "") -> Json:
         """Send one request; raises for any error status."""
         headers = {"X-Vault-Token": token or self.token}
+        if self.namespace:
+            headers["X-Vault-Namespace"] = self.namespace
         url = f"{self.address}/v1/{path}"
         answer = self._http.request(method, url, json=body, headers=headers, timeout=30)
         try:
