@@ -38,5 +38,5 @@ ln -sf "$launcher" "$link"
 if [ -e "$folder/bridge.yaml" ]; then
   echo "Installed $link. Next: vault-bridge init --existing --guard"
 else
-  echo "Installed $link. Next: vault-bridge init --guard --apply --docker-secrets --admin-token-env VAULT_TOKEN"
+  echo "Installed $link. Next: vault-bridge init --guard --apply --docker-secrets"
 fi

@@ -7,7 +7,7 @@ from contextlib import suppress
 from math import inf
 
 from bridge.cli.wait.follow import Verdicts
-from bridge.errors import NOT_UNDERSTOOD, LoginRefused, VaultUnreachable
+from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultUnreachable
 from bridge.model.text.times import largest_unit, moment, timestamp
 from bridge.report.vault_status.verdict import Result, Verdict
 from bridge.runtime.clock import boot_clock
@@ -19,8 +19,6 @@ _RENEW_BELOW = 300.0
 
 _ROUNDING = 2.0
 """Seconds by which the expiry may be misjudged, since Vault reports whole seconds."""
-
-_UNANSWERED = (HttpError, VaultUnreachable, *NOT_UNDERSTOOD)
 
 _LONGER = "a token that lasts as long as the rotation, or that Vault renews for that long"
 
@@ -87,10 +85,10 @@ class UsersToken:
             if token["renewable"] and is_running_out:
                 self._api.renew_self(increment=token["creation_ttl"])
                 self._look_up()  # behind a proxy, the answer to a renewal is wrapped
-        except HttpError:
+        except (HttpError, NotVault):  # a gateway may block these paths
             if self._expires == inf:
                 self._lookup_due = inf  # without its TTL, a renewal might shorten it
-        except _UNANSWERED:
+        except (VaultUnreachable, *NOT_UNDERSTOOD):
             pass  # the next poll tries again
 
     def _look_up(self) -> Json:
