@@ -141,7 +141,7 @@ def test_folder_is_read_in_one_request_where_granted(lab: Lab) -> None:
             pytest.skip("this Vault lists no metadata of folders")
         assert message in note
         assert (rule in note) == (not line)
-        assert lab.status().keys() == set("abcd")
+        assert lab.status(code=3).keys() == set("abcd")  # no bridge has mirrored them
 
 
 def test_kv_v1_mount_and_dead_token_are_reported(lab: Lab) -> None:

@@ -57,7 +57,7 @@ def test_rollback_lasts_until_a_newer_version(lab: Lab) -> None:
     assert process.stop() == 0
 
     lab.cli("rollback", name)
-    message = lab.status()["db"]["message"]
+    message = lab.status(code=3)["db"]["message"]
     assert message == "rollback to v1 is asked for; no bridge runs: `vault-bridge sync`"
     lab.cli("sync", code=3)
     assert _read(lab) == {values[0]}  # versions 2 and 3 were rolled back from

@@ -7,18 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TypeVar
 
-from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do, OperatorRequest
 
-_Condition = TypeVar("_Condition", Condition, ServiceCondition)
-
 _NO_BRIDGE_MESSAGE = "it waits for a bridge, and none runs"
 
-_NEEDS_NO_BRIDGE = (Reason.ROLLING, Reason.BAKING, Reason.SERVICE_BUSY, Reason.LOOKING_AGAIN)
+_NEEDS_NO_BRIDGE = (Reason.NODE_LOST, Reason.LOOKING_AGAIN)
 """Reasons that do not wait for a bridge: Swarm does the work, or only a read is pending."""
 
 
@@ -28,7 +26,7 @@ def with_who_begins(
     leader: str,
     obstacles: Mapping[str, str] | None = None,
 ) -> Plan:
-    """Return a plan whose conditions show the changes that nobody has started.
+    """Return a plan whose conditions and holds show the changes that nobody starts or finishes.
 
     Args:
         requests: Operators' pending requests, by the name of the secret.
@@ -36,31 +34,43 @@ def with_who_begins(
         obstacles: Why the bridge cannot carry them out, by the name of the secret.
     """
     obstacles = obstacles or {}
-    conditions = plan.conditions if leader else tuple(map(_without_bridge, plan.conditions))
-    pending = {name: request for name, request in requests.items() if not request.refused}
-    return replace(
-        plan,
-        conditions=tuple(
-            _with_request(
-                condition, pending[condition.name], leader, obstacles.get(condition.name, "")
-            )
-            if condition.name in pending
-            else condition
-            for condition in conditions
-        ),
-    )
+    conditions, holds = [], list(plan.holds)
+    for planned in plan.conditions:
+        name = planned.name
+        shown = planned if leader else _without_bridge(planned)
+        request = requests.get(name)
+        if request and not request.refused:
+            shown = _with_request(shown, request, leader, obstacles.get(name, ""))
+        conditions.append(shown)
+        if shown.state == State.HELD and planned.state != State.HELD:
+            # The exit code follows from the holds.
+            holds.append(Hold(secret=name, reason=shown.reason, message=shown.message))
+    return replace(plan, conditions=tuple(conditions), holds=tuple(holds))
 
 
 def _without_bridge(condition: Condition) -> Condition:
     """Return the condition of a secret when no bridge runs."""
-    services = tuple(map(_held_without_bridge, condition.services))
-    return _held_without_bridge(replace(condition, services=services))
-
-
-def _held_without_bridge(condition: _Condition) -> _Condition:
-    if condition.state != State.ROLLING or condition.reason in _NEEDS_NO_BRIDGE:
+    services = tuple(map(_service_without_bridge, condition.services))
+    condition = replace(condition, services=services)
+    if condition.state != State.ROLLING:
+        return condition  # a failure, or another hold, ranks higher
+    # A held service outranks the progress of any other.
+    has_held_service = any(service.reason == Reason.NO_BRIDGE for service in services)
+    goes_on = condition.reason in (*_NEEDS_NO_BRIDGE, *(service.reason for service in services))
+    if goes_on and not has_held_service:
         return condition
-    return replace(condition, state=State.HELD, reason=Reason.NO_BRIDGE, message=_NO_BRIDGE_MESSAGE)
+    return replace(
+        condition, state=State.HELD, reason=Reason.NO_BRIDGE, message=_NO_BRIDGE_MESSAGE, cause=None
+    )
+
+
+def _service_without_bridge(service: ServiceCondition) -> ServiceCondition:
+    if service.state != State.ROLLING or service.reason in _NEEDS_NO_BRIDGE:
+        return service
+    if service.reason == Reason.ROLLING and service.phase == Phase.BUSY:
+        return service  # somebody else's update, which Swarm finishes
+    # Swarm finishes the bridge's update too, but only a bridge confirms it or rolls it back.
+    return replace(service, state=State.HELD, reason=Reason.NO_BRIDGE, message=_NO_BRIDGE_MESSAGE)
 
 
 def _with_request(

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.errors import Exit
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
@@ -13,6 +14,7 @@ from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.source import BY_HAND
+from bridge.report.status.exits import exit_code
 from bridge.report.status.messages import words_of
 from bridge.report.status.pending import with_who_begins
 from tests.support.builders import (
@@ -57,12 +59,41 @@ def test_where_no_bridge_runs_nothing_is_being_rolled(secrets: list[DockerSecret
     assert _status(secrets, "vm1")[0] == State.ROLLING
 
 
-def test_running_update_continues_without_a_bridge() -> None:
+@pytest.mark.parametrize("names", [["api"], ["api", "web"]])
+@pytest.mark.parametrize("update", [UpdateState.UPDATING, UpdateState.COMPLETED])
+def test_a_rollout_that_nobody_will_finish_is_held(names: list[str], update: UpdateState) -> None:
     new = secret_of(2, labels=rolled("api", "db_v1"))
-    service = service_of("api", "db_v2", update=UpdateState.UPDATING)
-    plan = plan_of(desired_of("api"), world_of(document(2), [OLD, new], [service]))
+    services = [service_of("api", "db_v2", update=update), *SERVICES[1:]]
+    plan = plan_of(desired_of(*names), world_of(document(2), [OLD, new], services[: len(names)]))
+    assert plan.conditions[0].state == State.ROLLING
+    assert exit_code(with_who_begins(plan, {}, "vm1")) == Exit.DONE
+
+    shown = with_who_begins(plan, {}, "")
+    (condition,) = shown.conditions
+    for part in (condition, *condition.services):
+        assert (part.state, part.reason) == (State.HELD, Reason.NO_BRIDGE)
+    assert "`vault-bridge sync`" in "".join(words_of(condition, holds=shown.holds))
+    assert exit_code(shown) == Exit.HELD
+
+
+def test_a_deploy_needs_no_bridge_unless_another_service_waits() -> None:
+    deployed = service_of("api", "db_v2", update=UpdateState.UPDATING)
+    world = world_of(document(2), [OLD, secret_of(2)], [deployed])
+    plan = plan_of(desired_of("api"), world)
     assert plan.conditions[0].reason == Reason.ROLLING
-    assert with_who_begins(plan, {}, "").conditions == plan.conditions
+    assert with_who_begins(plan, {}, "") == plan
+
+    world = world_of(document(2), [OLD, secret_of(2)], [deployed, SERVICES[1]])
+    (condition,) = with_who_begins(plan_of(desired_of("api", "web"), world), {}, "").conditions
+    assert [service.reason for service in condition.services] == [Reason.ROLLING, Reason.NO_BRIDGE]
+    assert condition.reason == Reason.NO_BRIDGE
+
+
+def test_a_request_that_nobody_carries_out_is_no_success() -> None:
+    plan = plan_of(desired_of("api", "web"), world_of(document(1), [OLD], SERVICES))
+    requests = {"db": OperatorRequest(do=Do.RESYNC, at=BORN)}
+    assert exit_code(with_who_begins(plan, requests, "vm1")) == Exit.DONE
+    assert exit_code(with_who_begins(plan, requests, "")) == Exit.HELD
 
 
 @pytest.mark.parametrize("leader", ["", "vm1"])
