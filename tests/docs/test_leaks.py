@@ -146,6 +146,78 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
     assert clients.up_since("api")
 
 
+def _find(lab: Lab, code: int = 0, **variables: str) -> str:
+    output = _run(lab, ("value: find",), {"secret/shop/db": f"{lab.mount}/api"}, code, **variables)
+    assert not [canary for canary in lab.canaries if canary in output]
+    return output
+
+
+def test_every_version_with_a_leaked_value_is_listed(lab: Lab) -> None:
+    leaked = lab.canary()
+    for fields in (
+        {"api_key": leaked},  # 1 is destroyed
+        {"api_key": leaked},  # 2 is deleted
+        {"api_key": f"{leaked}\n"},
+        {"renamed": leaked, "port": 1},
+        *[{"api_key": lab.canary()}] * 4,
+        {"api_key": leaked, "webhook": lab.canary()},
+        {"api_key": f"{leaked}-2"},
+    ):
+        lab.vault.write(lab.mount, "api", **fields)
+    lab.vault.put(f"{lab.mount}/destroy/api", versions=[1])
+    lab.vault.put(f"{lab.mount}/delete/api", versions=[2])
+
+    output = _find(lab, field="api_key", known="9")
+    assert re.findall(r"version (\d+) has", output) == ["3", "4", "9"]
+    assert re.findall(r"version (\d+) is deleted", output) == ["2"]
+    assert re.findall(r"version (\d+) does not", output) == ["5", "6", "7", "8", "10"]
+    for field, known in (("apikey", "9"), ("api_key", "2"), ("api_key", "11")):
+        assert not re.findall(r"version \d+ ", _find(lab, 5, field=field, known=known))
+
+
+@pytest.mark.acceptance
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("on_unchanged", ["skip", "roll"])
+def test_a_leaked_value_beside_a_field_that_has_changed(lab: Lab, on_unchanged: str) -> None:
+    auth = {"method": "token", "token_file": str(lab.token_file)}
+    vault = {"address": lab.vault_address, "auth": auth, "status": {"mount": lab.mount}}
+    rollout = {"bake": "1s", "on_unchanged": on_unchanged}
+    lab.settings(vault=vault, poll={"interval": "1s"}, rollout=rollout, retain={})
+    users = {"api_key": "pay", "webhook": "hooks"}
+    for field, service in users.items():
+        lab.secret(field, {service: {"target": field}}, kv={"path": "api", "field": field})
+        lab.service(service, replicas=1)
+    leaked = lab.rotate("api", "api_key", webhook=lab.canary())
+    lab.start().wait_for("good")
+    path = {"secret/shop/db": f"{lab.mount}/api"}
+
+    def write(field: str) -> tuple[str, str]:
+        value = lab.canary()
+        (lab.folder / "new.json").write_text(json.dumps({field: value}))
+        return value, _run(lab, ("value: write",), path | {" -)": " - < new.json)"})
+
+    def files() -> list[list[str]]:
+        return [lab.swarm.read(lab.name(service), field) for field, service in users.items()]
+
+    write("webhook")
+    webhook, _ = write("webhook")
+    assert files() == [[leaked], [webhook]]
+    key, output = write("api_key")
+    (known,) = set(re.findall(r"v(\d+) may be revoked", output))
+    found = re.findall(r"version (\d+) has", _find(lab, field="api_key", known=known))
+    assert found == ["1", "2", "3"]
+    tasks = [lab.swarm.tasks(lab.name(service))[0]["ID"] for service in users.values()]
+    _run(lab, ("value: destroy",), path, leaked=",".join(found))
+    assert files() == [[key], [webhook]]
+
+    eventually(lambda: len(lab.versions("api_key")) == 2)  # the other is in the previous spec
+    assert "destroyed" in lab.run("rollback", lab.name("api_key"), code=3).stderr
+    time.sleep(120)  # nothing may follow later
+    assert files() == [[key], [webhook]]
+    assert [lab.swarm.tasks(lab.name(service))[0]["ID"] for service in users.values()] == tasks
+    assert {secret["state"] for secret in lab.status().values()} == {"Synced"}
+
+
 # --- a dynamic role ------------------------------------------------------------------------------
 
 
