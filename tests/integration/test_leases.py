@@ -299,6 +299,7 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
         follow(swarm, configuration.desired, name, 2.0, until=Until.ENDED)
     old = next(lease for lease in lab.status()["db"]["leases"] if lease["version"] == 3)
     assert old["next"] == "its credential expires"
+    assert "as planned" in lab.cli("status", name)
     assert lab.run("rollback", name, "--to", "3", code=3).stderr
 
 

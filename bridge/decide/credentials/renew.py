@@ -196,6 +196,7 @@ def _condition(generation: Generation, need: Need) -> LeaseCondition:
         next_at=need.at,
         because=need.why,
         by_expiry=need.by_expiry,
+        retiring=bool(leased and leased.retiring),
         role=leased.role if leased else "",
         user=leased.user if leased else "",
         static=generation.mirror.identity.source.ending == Ending.ROTATION,

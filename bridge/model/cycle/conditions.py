@@ -159,6 +159,7 @@ class LeaseCondition:
         serial: Serial number, if the credential is a certificate. ``lease_ends`` is then its
             expiry.
         by_expiry: Whether the next step is due because ``hard_end`` is near; None if unknown.
+        retiring: Whether the bridge has stopped renewing it on purpose.
     """
 
     version: int
@@ -173,6 +174,7 @@ class LeaseCondition:
     static: bool = False
     serial: str = ""
     by_expiry: bool | None = None
+    retiring: bool = False
 
     @property
     def ends(self) -> float | None:

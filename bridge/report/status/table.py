@@ -332,7 +332,7 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
     for lease in condition.leases:
         parts = _credential_names(lease)
         if lease.expires is not None and lease.expires > now:
-            parts.append(_EXPIRY_PHRASES[lease.ending].format(largest_unit(lease.expires - now)))
+            parts.append(_expiry_phrase(lease).format(largest_unit(lease.expires - now)))
         step = f"{', '.join(parts)}. Next, {lease.next}" if parts else lease.next
         if lease.next_at is not None and lease.next_at != lease.expires:
             step += f" in {largest_unit(lease.next_at - now)}"
@@ -343,6 +343,12 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
         if limits:
             lines += [f"  {text} in {largest_unit(at - now)}" for text, at in other_limits(lease)]
     return lines
+
+
+def _expiry_phrase(lease: LeaseCondition) -> str:
+    if lease.retiring and lease.ending == Ending.LEASE:
+        return "retired by the bridge, so its lease ends in {} as planned"
+    return _EXPIRY_PHRASES[lease.ending]
 
 
 def cause_of_step(lease: LeaseCondition) -> str:
@@ -357,7 +363,9 @@ def cause_of_step(lease: LeaseCondition) -> str:
 
 def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
     """Return the limits of a lease besides its own expiry, each with its time."""
-    limits = []
+    limits: list[tuple[str, float]] = []
+    if lease.retiring:
+        return limits  # they matter only to a lease that is renewed
     if lease.ending == Ending.LEASE and lease.hard_end is not None:
         limits.append(("it reaches its maximum TTL", lease.hard_end))
     if lease.custody_ends is not None:

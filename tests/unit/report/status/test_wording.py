@@ -99,6 +99,21 @@ def test_a_line_names_one_expiry_and_that_is_the_earliest():
     assert custody.endswith("custody token expires in 10m")
 
 
+def test_a_retired_lease_asks_for_no_renewal():
+    lease = LeaseCondition(
+        version=1,
+        lease_ends=NOW + 11,
+        custody_ends=NOW + 600,
+        hard_end=NOW + 3600,
+        next="its credential expires",
+        next_at=NOW + 11,
+        retiring=True,
+    )
+    (line,) = lease_words(replace(after_failure()[0], leases=(lease,)), NOW, limits=True)
+    assert "ends in 11s as planned" in line
+    assert "renewed" not in line
+
+
 def test_wait_says_the_outcome_once():
     condition, _ = after_failure()
     summary = "v2 failed on web and was rolled back; v1 is in use"
