@@ -84,12 +84,13 @@ def what_is_retried(name: str, versions: Sequence[SecretVersion], swarm: SwarmVi
         )
     if retry_moves_a_service(versions, swarm):
         return f"What failed of {name} will be retried."
-    retried = [version for version in versions if _is_retried(version)]
     newest = next(filter(_is_usable_after_retry, versions), None)
-    if not retried or newest is None:
+    if newest is None or not any(map(_is_retried, versions)):
         return ""
-    names = ", ".join(version.docker_name for version in retried)
-    return f"No service is rolled to {names} again: {newest.docker_name} is newer."
+    return (
+        f"There is nothing to retry, since {newest.docker_name} is not set aside for a failure."
+        " This only clears the marks of earlier failures."
+    )
 
 
 def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:

@@ -300,7 +300,8 @@ def test_rollback_reports_services_that_already_have_the_version() -> None:
 
 def test_failed_version_is_not_retried_if_a_newer_one_exists() -> None:
     reply = _Scene(GOOD_ONE, _failed(), {}).operator.retry("db", "")
-    assert reply == "No service is rolled to db_v2 again: db_v3 is newer."
+    assert reply.startswith("There is nothing to retry, since db_v3 is not set aside")
+    assert "db_v2" not in reply  # nobody has asked for it
 
 
 @pytest.mark.parametrize(("name", "whose"), [("db", "db is"), ("", "Everything is")])
