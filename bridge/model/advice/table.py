@@ -71,6 +71,18 @@ STOP_DEPLOYS = (Step("stop the deploys for one rollout, which begins after `roll
 CURRENT_NAMES = (GIVE_ALIAS, NAME_ALIAS, _RENDER)
 
 
+def service_first(name: str) -> Steps:
+    """Return the steps for a service that has failed on a version, and may fail on any other."""
+    logs = Shell(("docker", "service", "logs", name), only_shows=True)
+    return (
+        Step(f"find out why {name} fails", logs),
+        Step(f"fix {name}", when="the value is not the cause", then=True, by=Owner.SERVICE),
+        Step("retry", Command("retry"), then=True),
+        replace(_CORRECT, when=f"{name} rejects the value"),
+        replace(ROTATE, when=f"{name} rejects this one"),
+    )
+
+
 def return_by_name(docker_name: str) -> Step:
     """Return the rollback to a withheld version, which only an operator may choose."""
     when = "that value is still valid and safe"

@@ -13,6 +13,7 @@ from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.history import Attempt, VersionHistory, without_adoption_marks
+from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.text.times import largest_unit, moment
@@ -40,7 +41,6 @@ _NAMED_IN = {
 _IN_PART = "set aside in part"  # as JSON has it
 
 _PLAIN_STANDINGS = {
-    _IN_PART: "failed on a service",
     "set aside": "withdrawn",
     "ended": "revoked or expired",
     "dead": "no longer valid",
@@ -176,6 +176,10 @@ def _users(version: SecretVersion, swarm: SwarmView) -> list[str]:
 
 def _standing_in_words(version: SecretVersion) -> str:
     word = standing(version)
+    if word == _IN_PART:
+        return (
+            "failed on a service" if version.quarantines(*FAILURES) else "set aside by an operator"
+        )
     return _PLAIN_STANDINGS.get(word, word)
 
 

@@ -10,6 +10,7 @@ from bridge.decide.rollout.admitting.case import COMMAND_FIRST, Case, is_above_l
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.damage import Damage, is_crashing
 from bridge.decide.rollout.binding.put_back import put_back_steps
+from bridge.decide.rollout.binding.rollback import may_be_broken
 from bridge.decide.rollout.exemptions import Gate, passes
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import is_retry_of_block, surroundings
@@ -21,7 +22,8 @@ from bridge.decide.rollout.situations.placement import no_node_hold, runs_on_cur
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.decide.services.trials import starts_in_vain
 from bridge.decide.versions.approvals import passes_windows
-from bridge.model.advice.table import STOP_DEPLOYS
+from bridge.model.advice.step import Steps
+from bridge.model.advice.table import STOP_DEPLOYS, service_first
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.conditions import Hold
@@ -169,7 +171,12 @@ def _failed_elsewhere(case: Case, binding: Binding) -> Hold | None:
     if failure is None:
         return None
     message = f"{version.docker_name} is held back, since it failed on {failure}"
-    return binding.held(Reason.FAILED_ELSEWHERE, message)
+    steps: Steps = ()
+    for service_id in version.failed_services:
+        failed = case.context.swarm.service_by_id.get(service_id)
+        if failed and may_be_broken(service_id, binding.target, version):
+            steps = service_first(failed.name)
+    return binding.held(Reason.FAILED_ELSEWHERE, message, steps=steps)
 
 
 def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> str | None:

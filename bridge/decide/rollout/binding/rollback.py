@@ -20,9 +20,9 @@ from bridge.model.advice.step import (
     Step,
     Steps,
 )
-from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name
+from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name, service_first
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import OF, By, versions_in
+from bridge.model.stored.marks import FAILURES, OF, By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -309,10 +309,31 @@ def no_target_message(service: Service, target: Target, current: SecretVersion, 
 
 def steps_without_target(service: Service, target: Target, current: SecretVersion) -> Steps:
     """Return the steps for a service that must leave its version, and has no rollback target."""
-    steps = (*undo_steps(target, service.id), *USUAL_STEPS[Reason.NO_WAY_BACK])
+    remedies = USUAL_STEPS[Reason.NO_WAY_BACK]
+    if may_be_broken(service.id, target, current):
+        # Another value would restart the other services, and end the same way.
+        remedies = service_first(service.name)
+    steps = (*undo_steps(target, service.id), *remedies)
     if former := _withheld_former(target, current):
         steps += (return_by_name(former.docker_name),)
     return tuple(dict.fromkeys(steps))
+
+
+def may_be_broken(service_id: str, target: Target, version: SecretVersion) -> bool:
+    """Return whether a service has failed on a version, and may well fail on any other."""
+    mark = version.asides.get(service_id)
+    if mark is None or mark.by not in FAILURES:
+        return False
+    if mark.by != By.FAILURE:
+        return True  # the verdict itself doubts that the version is the cause
+    for other in target.mirrors:
+        if other == version:
+            continue
+        if other.is_quarantined_for(service_id, By.SERVICE):
+            return True  # it has not worked since a failure that was probably its own
+        if other.has_baked(service_id):
+            return False
+    return True  # it has never worked
 
 
 def _withheld_former(target: Target, current: SecretVersion) -> SecretVersion | None:

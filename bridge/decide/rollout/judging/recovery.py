@@ -46,7 +46,12 @@ WITHOUT_VERDICT: Steps = (
 
 def steps_without_verdict(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the steps for a service that fails with a version, and without it."""
-    return (*steps_for_release(rollout, version), *WITHOUT_VERDICT)
+    release_steps = steps_for_release(rollout, version)
+    if not release_steps:
+        return WITHOUT_VERDICT
+    # The service was down before the version came, so no try helps until it is fixed.
+    next_try, wait, inspect, read_log = WITHOUT_VERDICT
+    return *release_steps, inspect, read_log, replace(next_try, then=True), wait
 
 
 def steps_for_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:

@@ -331,6 +331,10 @@ def _report_operators_rollback(
         message = _adoption_message(binding, mark)
         if failure is None:
             message += ". That is normal after moving in, and ends with the next rotation"
+    elif binding.current and binding.current.declared_unused:
+        former = binding.current.docker_name
+        message += f". {former} had been declared unused, so its value may be revoked already"
+        steps = _steps_on_retired_value(binding, former)
     hold = binding.held(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:
@@ -355,6 +359,20 @@ def _adoption_message(binding: Binding, mark: Quarantine) -> str:
     if current.id in binding.target.mirrors[0].alike:
         text += ", which differs only in a trailing newline"
     return text
+
+
+def _steps_on_retired_value(binding: Binding, former: str) -> Steps:
+    """Return the way off a version that an operator has returned to, after it was declared unused.
+
+    Tasks may stay up on a revoked value, so nothing else would report that.
+    """
+    newest = binding.target.mirrors[0]
+    if newest.withdrawn or not newest.good or binding.target.why_withheld(newest):
+        return ()  # `rollback` has warned of it, or the newest version is no known cure
+    when = f"the value of {former} is revoked, or the rollback was a mistake"
+    resume = Step(f"let it have {newest.docker_name} again", Command("resume"), when=when)
+    usual = USUAL_STEPS[Reason.SET_ASIDE]
+    return resume, *(step for step in usual if step.action != resume.action)
 
 
 def _is_back(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
