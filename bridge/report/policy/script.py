@@ -44,6 +44,19 @@ check_role() {
   exit 3
 }"""
 
+_CHECKED = """\
+# A control group answers a write with a wrapping token in place of carrying it out, and `vault`
+# then exits with 0. `vault policy write` even hides that answer.
+checked() {
+  answer=$(VAULT_FORMAT=table BAO_FORMAT=table "$@")
+  case $answer in *wrapping_token*)
+    echo "A control group holds the write to $3, so it was not carried out." >&2
+    echo "Run this script again with a token whose policy has no control_group." >&2
+    exit 3 ;;
+  esac
+  [ -z "$answer" ] || printf '%s\\n' "$answer"
+}"""
+
 
 def script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
     """Return the script, for somebody to review and then run.
@@ -71,10 +84,11 @@ def script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) ->
     if roles:
         checks = (f"  check_role {encode.shell(path)} {policy}" for path, policy in roles.items())
         lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]
-    for name, hcl in by_name.items():
-        lines += ["", f"vault policy write {name} - <<'HCL'", f"{hcl}HCL"]
+    lines += ["", _CHECKED]
     if vault.custody and creds_rules(desired):
-        lines += ["", token_role_command(vault)]
+        lines += ["", f"checked {token_role_command(vault)}"]
+    for name, hcl in by_name.items():
+        lines += ["", f"checked vault write sys/policies/acl/{name} policy=- <<'HCL'", f"{hcl}HCL"]
     lines += _login(desired, vault, kept)
     if by_name.keys() - {vault.policy, custody_name(vault)}:
         lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
@@ -92,7 +106,10 @@ def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
 
 def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iterator[str]:
     """Yield the commands for the role that the bridge logs in as."""
-    command, role = login_command(desired, vault, kept), login_role(vault)
+    command = login_command(desired, vault, kept)
+    role = login_role(vault)
+    if role:
+        command = f"checked {command}"
     if not vault.auth.secret_id:
         yield from ("", *([_BIND] if role else []), command)
         return

@@ -93,7 +93,7 @@ def test_init_and_its_commands_use_the_namespace_of_bao(init, address):
     options = () if address else ("--address", ADDRESS)
     written, result = init({**address, "BAO_NAMESPACE": "team"}, *options)
     assert written.namespace == "team"
-    assert "export VAULT_NAMESPACE=team" in result.stdout.partition("vault policy write")[0]
+    assert "export VAULT_NAMESPACE=team" in result.stdout.partition("checked vault write")[0]
 
 
 def test_the_namespace_of_another_server_is_named(init):
