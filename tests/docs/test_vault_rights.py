@@ -19,6 +19,22 @@ pytestmark = pytest.mark.delivery
 
 INSTALLATION = documented_rights("To install and move in")
 
+_HELD = """
+path "%s" {
+  capabilities = ["create", "read", "update"]
+  control_group = {
+    ttl = "10m"
+    factor "security" {
+      controlled_capabilities = ["create", "update"]
+      identity {
+        group_names = ["security"]
+        approvals = 1
+      }
+    }
+  }
+}
+"""
+
 
 class Administrator:
     """Installs a bridge that runs on the machine, with one token."""
@@ -120,6 +136,24 @@ def test_printed_commands_enable_approle_once(administrator, sees_approle):
     assert "sys/auth/approle: already up to date" in administrator.init("--apply").stderr
 
 
+def test_the_script_stops_at_a_write_that_a_control_group_holds(administrator):
+    vault = administrator.vault
+    if not vault.has_namespaces():
+        pytest.skip("HashiCorp Vault needs a licence for control groups")
+    administrator.init()
+    script = administrator.run("policy", "--commands").stdout
+    for path in ("sys/policies/acl/swarm-bridge", "auth/approle/role/swarm-bridge"):
+        vault.policy("held", _HELD % path)
+        others = {each: rights for each, rights in INSTALLATION.items() if each != path}
+        administrator.environ["VAULT_TOKEN"] = administrator.company.token_with(
+            "rest", others, "held"
+        )
+        result = administrator.sh(script)
+        assert result.returncode == 3
+        assert f"holds the write to {path}" in result.stderr
+        assert "wrapping_token" not in result.stdout
+
+
 def test_init_sends_a_token_that_it_found_only_to_the_environments_server(administrator):
     lab = administrator.lab
     other, _ = lab.through_proxies()
@@ -129,6 +163,9 @@ def test_init_sends_a_token_that_it_found_only_to_the_environments_server(admini
         refusal = administrator.init("--apply", "--address", other.address, code=2, **environ)
         assert "Your own is not sent there" in refusal.stderr
     assert "no token in" in administrator.init("--apply", code=2, VAULT_TOKEN="").stderr
+    under_sudo = {"VAULT_ADDR": "", "VAULT_TOKEN": "", "SUDO_USER": "ops"}
+    for address in ((), ("--address", other.address)):
+        assert "sudo -E" in administrator.init("--apply", *address, code=2, **under_sudo).stderr
     assert not administrator.config.exists()
     administrator.init("--address", other.address)
     administrator.run("init", "--existing", "--apply", code=2)

@@ -79,19 +79,23 @@ def has_another_address(address: str) -> bool:
 
 def own_token(address: str) -> str:
     """Return the token that ``vault`` would send to this address. Raises ``click.UsageError``."""
-    from bridge.cli.wait.environment import find_token
+    from bridge.cli.wait.environment import find_token, with_sudo_hint
     from bridge.errors import LoginRefused
 
     variables = _variables()
     options = "--admin-token-env NAME or --admin-token-file FILE"
     variable = variables.variable_for("address")
     # The token belongs to the environment's server. Any other one could use it there.
-    if variable is None or has_another_address(address):
-        state = f"${variable} names another server" if variable else "$VAULT_ADDR is not set"
+    refusal = f"--apply needs an administrator's token for {address}. Your own is not sent there"
+    if variable is None:
+        advice = f"Export that address and log in, or name a token with {options}"
         raise click.UsageError(
-            f"--apply needs an administrator's token for {address}. Your own is not sent there,"
-            f" since {state}. Export that address and log in, or name a token with {options}."
-            " If that is Vault's address inside the swarm, name its network with --network"
+            f"{refusal}, since $VAULT_ADDR is not set. {with_sudo_hint(advice, os.environ)}"
+        )
+    if has_another_address(address):
+        raise click.UsageError(
+            f"{refusal}, since ${variable} names another address. Name a token with {options}."
+            " If that is Vault's address inside the swarm, name its network with --network instead"
         )
     try:
         return find_token(variables.under_vault_names, variables.tool)

@@ -17,6 +17,7 @@ import click
 
 from bridge.cli.atomic_write import is_there, put
 from bridge.cli.shared import reading
+from bridge.cli.wait.environment import with_sudo_hint
 from bridge.errors import AnswerLost, BridgeError, Exit
 from bridge.runtime.text_files import read_text
 
@@ -275,5 +276,7 @@ def token_of(file: str, variable: str) -> str:
     with reading(file):
         text = read_text(file).strip() if file else os.environ.get(variable, "").strip()
     if not text or not all("!" <= letter <= "~" for letter in text):
-        raise click.UsageError(f"{file or f'${variable}'} holds no token")
+        if file:
+            raise click.UsageError(f"{file} holds no token")
+        raise click.UsageError(with_sudo_hint(f"${variable} holds no token", os.environ))
     return text

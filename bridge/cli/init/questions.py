@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -79,7 +80,10 @@ def with_first_answers(given: Given) -> Given:
     Raises ``click.UsageError`` if there is no terminal to ask on, and the address is missing.
     """
     if not (given.address or on_terminal()):
-        raise click.UsageError("--address is needed, as in https://vault.example.net:8200")
+        from bridge.cli.wait.environment import with_sudo_hint
+
+        message = "--address is needed, as in https://vault.example.net:8200"
+        raise click.UsageError(with_sudo_hint(message, os.environ))
     address = given.address or click.prompt("Address of Vault", err=True)
     method = _ask(given.auth, "How the bridge logs in", METHODS[0], METHODS)
     given = replace(given, address=address, auth=method)
