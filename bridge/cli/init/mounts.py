@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from bridge import encode
-from bridge.config import Configuration
 from bridge.config.kv_mounts import kv_mounts
-from bridge.servers.vault.admin import Admin
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+    from bridge.servers.vault.admin import Admin
 
 _ANOTHER_MOUNT = "To use another mount, repeat `init` with --mount PATH and --force"
 _EDIT_MOUNT = "To use another mount, correct `mount` in the configuration"
