@@ -19,6 +19,8 @@ from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
 
 if TYPE_CHECKING:
+    from bridge.decide.commands.selection import Selection
+    from bridge.model.cycle.plan import Plan
     from bridge.model.cycle.plan_file import PlanFile
 
 
@@ -66,10 +68,7 @@ def sync(
         from bridge.model.cycle.leadership import TTL
         from bridge.publish import Publishing
         from bridge.publish.vault_status import VaultStatus
-        from bridge.report.instance_holds import instance_holds_json
         from bridge.report.status.exits import sync_exit_code
-        from bridge.report.status.origin import has_leases, print_leader
-        from bridge.report.status.table import print_status, status_json
         from bridge.report.terminal.progress import left_over
         from bridge.servers.vault import Vault
 
@@ -98,28 +97,45 @@ def sync(
         )
         if finished:
             status.close(patience=TTL)  # no later cycle would write the status
-    leaves_work = not finished
+    is_answered = finished
     if plan and names:
-        selection = Selection(configuration.desired, names)
-        for name in selection.without_condition(plan):
-            say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
-        plan = selection.part_of(plan, time.time())
+        plan = _part_for(Selection(configuration.desired, names), plan)
         # Another secret's slow rollout does not fail this one's pipeline.
-        finished = finished or (plan.finished and not loop.ended)
+        is_answered = finished or (plan.finished and not loop.ended)
+    _print_result(options, plan, finished=is_answered, leader=loop.leader)
+    if not finished:
+        message = _why_unfinished(is_interrupted=loop.ended, is_answered=is_answered)
+        screen.conclude(left_over(screen.seen, message, planned=reviewed is not None))
+    code = sync_exit_code(plan) if plan else Exit.HELD
+    sys.exit(code if is_answered else max(code, Exit.HELD))
+
+
+def _part_for(selection: Selection, plan: Plan) -> Plan:
+    """Return the selected part of a plan, after a note on each name that it leaves out."""
+    for name in selection.without_condition(plan):
+        say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
+    return selection.part_of(plan, time.time())
+
+
+def _print_result(options: Options, plan: Plan | None, *, finished: bool, leader: str) -> None:
+    from bridge.report.instance_holds import instance_holds_json
+    from bridge.report.status.origin import has_leases, print_leader
+    from bridge.report.status.table import print_status, status_json
+
     conditions = plan.conditions if plan else ()
     holds = plan.holds if plan else ()
     if options.as_json:
         print_json(status_json(conditions) | instance_holds_json(holds) | {"finished": finished})
     elif plan:
         print_status(conditions, console(), time.time(), holds=holds)
-        if has_leases(conditions) and not loop.leader:
+        if has_leases(conditions) and not leader:
             print_leader(None, console(), time.time(), leased=True)
-    if leaves_work:
-        message = "Other secrets are not finished in time." if finished else "Not finished in time."
-        message = "Interrupted." if loop.ended else message
-        screen.conclude(left_over(screen.seen, message, planned=reviewed is not None))
-    code = sync_exit_code(plan) if plan else Exit.HELD
-    sys.exit(code if finished else max(code, Exit.HELD))
+
+
+def _why_unfinished(*, is_interrupted: bool, is_answered: bool) -> str:
+    if is_interrupted:
+        return "Interrupted."
+    return "Other secrets are not finished in time." if is_answered else "Not finished in time."
 
 
 @contextmanager

@@ -65,9 +65,7 @@ def follow(
         is_decided = _is_decided(verdicts, final)
         for key, verdict in verdicts.items():
             lasted = now - since[key, verdict.result]
-            line = _line(key, verdict)
-            if verdict.at_first and not final[key]:
-                line = _line(key, replace(verdict, message=verdict.at_first))
+            line = _progress_line(key, verdict, is_final=final[key])
             if shown.get(key) != line and _is_progress(verdict, lasted, is_last=is_decided):
                 shown[key] = line
                 show(line)
@@ -97,6 +95,12 @@ def _is_progress(verdict: Verdict, lasted: float, *, is_last: bool) -> bool:
     if is_last:
         return not EXIT_CODES[verdict.result]
     return verdict.result != Result.HELD or lasted >= _FINAL_AFTER[Result.HELD]
+
+
+def _progress_line(key: tuple[str, str], verdict: Verdict, *, is_final: bool) -> str:
+    if verdict.at_first and not is_final:
+        verdict = replace(verdict, message=verdict.at_first)
+    return _line(key, verdict)
 
 
 def _line(key: tuple[str, str], verdict: Verdict) -> str:
