@@ -72,7 +72,11 @@ def adoptable_for(
     owners: Mapping[str, str],
 ) -> list[DockerSecret]:
     """Return what ``made_for`` finds under all names of an entry, unless it is another entry's."""
-    names = [each.name for each in swarm.secrets if match_name(secret, each.name)]
+    names = []
+    for docker_secret in swarm.secrets:
+        match = match_name(secret, docker_secret.name)
+        if match and not match.file:  # one of several files is no version by itself
+            names.append(docker_secret.name)
     named = made_for(instance, secret.name, (*patterns, *names), swarm)
     return [each for each in named if not is_of_another(secret, each.name, owners)]
 
