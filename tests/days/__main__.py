@@ -6,6 +6,7 @@ import argparse
 import json
 import sys
 import traceback
+from functools import partial
 from itertools import islice
 from multiprocessing import Pool
 from pathlib import Path
@@ -18,9 +19,9 @@ from tests.days.outcomes import differences, outcome_of, summary
 from tests.days.rows import Row, covering_all_pairs, drawn
 
 
-def judged(row):
+def judged(row, *, guesses_workers=False):
     try:
-        record = play(row)
+        record = play(row, guesses_workers=guesses_workers)
         return str(row), outcome_of(record), unaccepted(record), record.timeline
     except Exception:  # noqa: BLE001 - it fails this row, and the others are still played
         outcome = {"faults": row.faults, "result": "failed"}
@@ -40,11 +41,12 @@ def saved_run(path):
         raise argparse.ArgumentTypeError(f"{path} is no saved run: {error}") from None
 
 
-def play_all(rows, *, shows_timelines):
+def play_all(rows, *, shows_timelines, guesses_workers=False):
     """Return the outcomes by the rows' names. A failed row always prints its timeline."""
     outcomes = {}
+    judge = partial(judged, guesses_workers=guesses_workers)
     with Pool() as pool:
-        for name, outcome, breaches, timeline in pool.imap(judged, rows):
+        for name, outcome, breaches, timeline in pool.imap(judge, rows):
             outcomes[name] = outcome
             if breaches or shows_timelines:
                 print(f"--- {name}", *timeline, sep="\n")
@@ -58,6 +60,7 @@ def main(arguments=None):
     parser.add_argument("rows", nargs="*", help="such as 3-tasks,wrong,deploys; or cases, or pairs")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=1000)
+    parser.add_argument("--guess", action="store_true", help="set rollout.guess_workers to true")
     parser.add_argument("--save", type=Path, metavar="FILE", help="write each row's outcome")
     parser.add_argument("--compare", type=saved_run, nargs=2, metavar=("BEFORE", "AFTER"))
     options = parser.parse_args(arguments)
@@ -72,7 +75,8 @@ def main(arguments=None):
     except (ValueError, OSError) as error:
         parser.error(str(error))
     rows = named or list(islice(drawn(options.seed), options.count))
-    outcomes = play_all(rows, shows_timelines=len(rows) == len(options.rows))
+    shows_timelines = len(rows) == len(options.rows)
+    outcomes = play_all(rows, shows_timelines=shows_timelines, guesses_workers=options.guess)
     if options.save:
         options.save.write_text(json.dumps(outcomes) + "\n")
     failed = [name for name, outcome in outcomes.items() if outcome["result"] == "failed"]

@@ -20,7 +20,13 @@ from tests.support.fakes import Clock, FakeSwarm
 from tests.support.fakes.cluster import BROKEN_IMAGE, PULL
 
 REPEATED = {"deploys": (Stack.deploy, 120), "scaling": (Stack.scale, 180)}
-ONCE = {"deploy": Stack.deploy, "force": Stack.force, "release": Stack.release, "kill": Stack.kill}
+ONCE = {
+    "deploy": Stack.deploy,
+    "force": Stack.force,
+    "release": Stack.release,
+    "kill": Stack.kill,
+    "stop": Stack.stop,
+}
 
 OVERTIME = 1800
 
@@ -28,10 +34,10 @@ AFTERMATH = 130
 """Seconds for which a day goes on after the rotation and the events: one more deploy."""
 
 
-def play(row, *, checks_reuse=False, has_races=True):
+def play(row, *, checks_reuse=False, has_races=True, guesses_workers=False):
     """Return the record of a row's day. Its name seeds Swarm's races."""
     seed = str(row) if has_races else None
-    day = Day(row, Sidecar(row, checks_reuse=checks_reuse), seed)
+    day = Day(row, Sidecar(row, checks_reuse=checks_reuse, guesses_workers=guesses_workers), seed)
     record = day.record
     day.run_until(record.deadline)
     # The promise is broken by now, and the rest of the day shows at which price.
@@ -42,14 +48,14 @@ def play(row, *, checks_reuse=False, has_races=True):
             day.follow_advice()
             day.run_until(day.at + OVERTIME)
     if row.secret == "leak" and row.neighbour in ("broken", "slow") and record.replaced_at:
-        record.replaced_alone_at = _replaced_alone_at(row, seed, until=record.replaced_at)
+        record.replaced_alone_at = _replaced_alone_at(row, seed, record.replaced_at, guesses_workers)
     return record
 
 
-def _replaced_alone_at(row, seed, until):
+def _replaced_alone_at(row, seed, until, guesses_workers):
     """Play a day again without the neighbour, to tell its delay from that of the event."""
     alone = replace(row, neighbour="alone")
-    day = Day(alone, Sidecar(alone, checks_reuse=False), seed)
+    day = Day(alone, Sidecar(alone, checks_reuse=False, guesses_workers=guesses_workers), seed)
     while day.record.replaced_at is None and day.at < until:
         day.pass_second()
     return day.record.replaced_at

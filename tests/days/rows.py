@@ -39,7 +39,7 @@ DIMENSIONS = {
     "neighbour": ("alone", "shared", "broken", "slow", "second-key", "second-key-revoked"),
     "event": (
         *("calm", *OUTAGES, "deploy", "deploys", "scaling", "force", "release", "slow-pull"),
-        *("bad-release", "kill", "reboot", "new-leader", "sealed"),
+        *("bad-release", "kill", "stop", "reboot", "new-leader", "sealed"),
     ),
     "begins": ("before", "during", "after-10s", "after-100s"),
     "operator": ("waits", "forces", "redeploys"),
@@ -94,6 +94,8 @@ class Row:
                 self.value != "good",
                 self.neighbour in ("broken", "second-key-revoked"),
                 self.event in (*OUTAGES, "bad-release", "kill", "reboot"),
+                # Under `on-failure`, Swarm replaces no task that has exited with 0.
+                (self.event, self.restart) == ("stop", "3-attempts"),
             )
         )
 

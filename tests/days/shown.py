@@ -46,11 +46,12 @@ class Sidecar(Bench):
 
     Args:
         checks_reuse: Whether each reused result is also computed anew.
+        guesses_workers: The value of ``rollout.guess_workers``.
     """
 
     settings = at_rest(SETTINGS)
 
-    def __init__(self, row, *, checks_reuse):
+    def __init__(self, row, *, checks_reuse, guesses_workers=False):
         super().__init__()
         self.away_until = 0.0
         self._checks_reuse = checks_reuse
@@ -63,7 +64,9 @@ class Sidecar(Bench):
         self.desired = Desired(
             instance="default",
             secrets=tuple(_entry(row, name, services) for name, services in users.items()),
-            rollout=Rollout(skips_unchanged=True, scales_finished_jobs=True),
+            rollout=Rollout(
+                skips_unchanged=True, scales_finished_jobs=True, guesses_workers=guesses_workers
+            ),
         )
 
     def process(self, name="first"):

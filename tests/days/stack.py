@@ -136,6 +136,12 @@ class Stack:
         with suppress(StopIteration):
             self.swarm.kill(next(started)["ID"])
 
+    def stop(self):
+        for task in self.tasks("api"):
+            if task["Status"]["State"] == task["DesiredState"] == "running":
+                self.swarm.stop(task["ID"])
+                return
+
     def lose_node(self):
         self._lost = next((task["NodeID"] for task in self.tasks("api")), "n1")
         self.swarm.node_down(self._lost)

@@ -246,6 +246,13 @@ class Cluster:
         """End a task's process with SIGKILL."""
         self._set_status(task, "failed", "task: non-zero exit (137)")
 
+    def stop(self, task: Json) -> None:
+        """End a task's process with SIGTERM, on which it exits with 0."""
+        if container := self.containers.get(task["ID"]):
+            container.works = False
+            container.has_completed = True
+        self._set_status(task, "complete")
+
     def _start_process(self, task: Json) -> None:
         error = self._refusal(task)
         if error:

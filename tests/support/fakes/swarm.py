@@ -360,6 +360,11 @@ class FakeSwarm:
         """Do as ``docker kill``."""
         self._cluster.kill(self._cluster.find(task_id))
 
+    @_changes
+    def stop(self, task_id: str) -> None:
+        """Do as ``docker stop``, to a process that then exits with 0."""
+        self._cluster.stop(self._cluster.find(task_id))
+
     def live_tasks(self) -> list[Json]:
         """Return the unfinished tasks of the nodes that are up, without a copy."""
         return [t for t in self._cluster.tasks if not (ended(t) or self._cluster.is_down(t))]
