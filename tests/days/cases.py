@@ -20,6 +20,8 @@ CASES = {
     "nobody waits for a switch that cannot come": "revoked,broken,deploy,after-100s",
     "a broken service takes no place": "check-30-10-10,unhealthy,no-alias,revoked,broken",
     "a repair waits for no rollout": "revoked,slow",
+    "nor does one after an exit with 0": "check-30-10-10,exits-0,revoked,slow",
+    "nor one whose tasks look healthy in between": "check-10-5-3,one-probe,revoked,slow",
     "a restart is no release": "check-30-30-3,unhealthy,wrong,force,during",
     "a deploy hides no failure": "check-30-10-10,unhealthy,no-alias,wrong,deploys",
     "a start that takes too long is an outage": "check-30-30-3,unhealthy,wrong",

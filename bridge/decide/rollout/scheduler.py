@@ -177,7 +177,7 @@ def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> s
     if rollout.frees_alias:
         return ""  # all services leave the alias in one cycle
     message = f"waiting for other services to finish, since max_in_flight is {limit}"
-    if rollout.history.is_down():
+    if _has_no_task_to_lose(rollout):
         return ""
     if rollout.rolls_back and rollout.status.lacks_tasks:
         return ""  # a service that has lost tasks is rolled back at once
@@ -188,6 +188,20 @@ def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> s
             return f"{message}, and {len(in_flight)} services are under way"
         return ""
     return message if len(in_flight) >= limit else ""
+
+
+def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
+    """Return whether a service is down, whatever its tasks exited with.
+
+    A place in the queue confirms and blames nothing, so the report of `status` is evidence enough.
+    A worker between two runs is not reported.
+    """
+    if rollout.history.is_down():
+        return True
+    tasks = rollout.observed.tasks
+    if any(task.running and not task.lost for task in tasks) or rollout.status.resting:
+        return False
+    return rollout.status.unhealthy and any(task.exited_with_0 for task in tasks)
 
 
 def _update_chain(rollout: ServiceRollout) -> Chain:

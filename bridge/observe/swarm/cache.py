@@ -33,7 +33,7 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.by_version import by_version
 from bridge.model.swarm.service import LATELY, MOVING, Service, Task
 from bridge.model.swarm.service_kinds import with_kinds
-from bridge.model.swarm.task_history import TaskHistory
+from bridge.model.swarm.task_history import Expected, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
 from bridge.model.versions.names import state_config_name
@@ -311,7 +311,7 @@ def _may_fail_soon(view: SwarmView, instance: str) -> frozenset[str]:
 
 
 def _failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
-    """Return the ids of the services in a crash loop that lack a secret's newest version.
+    """Return the ids of the services whose tasks have ended lately, and lack the newest version.
 
     They wait for no place while they are down, and each full read may miss those seconds.
     """
@@ -320,7 +320,11 @@ def _failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
         if version.instance != instance or version in view.mirrors_of(instance, version.secret)[:1]:
             continue
         for service in view.services_by_secret.get(version.id, ()):
-            if view.history_of(service).loop_to_report(view.as_of):
+            history = view.history_of(service)
+            # A server's first exit with 0 is no failure for certain, but may begin a loop.
+            exits = history.ended([TaskOutcome.COMPLETED], after=view.as_of - LATELY)
+            has_stopped = history.expected == Expected.SERVER_BY_SPEC and any(exits)
+            if has_stopped or history.loop_to_report(view.as_of):
                 ids.add(service.id)
     return ids
 
