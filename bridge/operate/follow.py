@@ -88,7 +88,8 @@ def follow(
         view, holder = _read_swarm(swarm, desired, clock, deadline, tell)
         request = _pending_request(name, view)
         now = clock()
-        world = World(infer_vault(desired, view, now), view)
+        # Vault's errors are no result of the command, and an unread role would hide the real one.
+        world = World(infer_vault(desired, view, now, vault_errors={}), view)
         resolved = resolve(desired, world)
         plan = decide(resolved, world, memory, now)
         show(CycleReport(at=now, took=0.0, world=world, plan=plan))
