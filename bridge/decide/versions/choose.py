@@ -153,13 +153,13 @@ def _outgoing(target: Target, swarm: SwarmView) -> tuple[SecretVersion, ...]:
     """Return the versions that are in use, or were left without a finished rotation."""
     left_ids = _left_ids(target)
     # One that has worked nowhere may be the new credential with a typing error beside it.
-    proven = (version for version in target.own if version.good or version.baked_anywhere)
+    proven = (version for version in target.own if version.has_served_anywhere)
     return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
 
 
 def _left_ids(target: Target) -> set[str]:
     """Return the ids of the versions that services had, and that no rotation has freed yet."""
-    last_good = next((version for version in target.mirrors if version.good), None)
+    last_good = next((version for version in target.mirrors if version.has_served), None)
     had_ids = {entry.id for version in target.own for entry in version.replaces}
     left_ids = set()
     for version in target.mirrors:
@@ -180,7 +180,7 @@ def _left_since_adoption(last_good: SecretVersion, target: Target) -> set[str]:
 def _is_rotation_open(target: Target, context: Context) -> bool:
     """Return whether the rotation to the newest mirrored version is known to be unconfirmed."""
     newest, *older = target.own
-    if not newest.good:
+    if not newest.has_served:
         return True
     # Another secret of the path may be held on the former version, as after a `put` that dropped
     # its field. The write that corrects this completes the rotation.

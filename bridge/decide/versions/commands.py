@@ -96,7 +96,7 @@ def former_of(
         vault_is_ahead: Whether the version to leave is one that is not mirrored yet.
     """
     current, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
-    last_good = next((v for v in earlier if v.good and not v.quarantined), None)
+    last_good = next((v for v in earlier if v.has_served and not v.quarantined), None)
 
     def facts(version: SecretVersion) -> Facts:
         return replace(
@@ -137,6 +137,9 @@ def _current_and_earlier(
         released = [version for version in released if version.id in others]
     # A failure of one service rules a version out, even after a retry, until it is good.
     earlier = [version for version in released if not (version.has_failed or version.is_gone)]
+    if any(version.has_served_anywhere or version.unconfirmed for version in released):
+        # The others may be typos. Without any that has run, as with jobs alone, nothing is known.
+        earlier = [version for version in earlier if version.has_served_anywhere]
     return current, earlier
 
 

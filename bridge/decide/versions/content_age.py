@@ -55,7 +55,7 @@ def content_dates(
             newest_good = newest_good or version_dates.created
         unchanged = version.id in repeats or _is_unchanged(version, version_dates, newest_good)
         dates[version.id] = replace(version_dates, unchanged=unchanged)
-        if version.good:
+        if version.has_served:
             newest_good = max(
                 newest_good or version_dates.created, version_dates.created, key=instant
             )
@@ -190,7 +190,8 @@ def with_earlier_content(target: Target, context: Context) -> Target:
     ageless = target.secret.ageless_files
     dates = content_dates(target.own, context.world, ageless)
     copies = [version for version in target.mirrors if version.identity == create.identity]
-    good = [dates[v.id].created for v in target.own if v.good and v.identity != create.identity]
+    served = (v for v in target.own if v.has_served and v.identity != create.identity)
+    good = [dates[version.id].created for version in served]
     earlier = EarlierContent(
         dates=dates,
         in_vault=_only_in_vault(target, create.identity, context),

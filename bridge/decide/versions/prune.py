@@ -104,13 +104,13 @@ def _holding_vault(target: Target, destroyed: Collection[str], swarm: SwarmView)
 
 
 def _newest_good(target: Target) -> set[str]:
-    """Return the ids of the newest good and confirmed versions, if services may return to them.
+    """Return the ids of the newest good and proved versions, if services may return to them.
 
     While no service runs a secret, any number of untried versions may follow them.
     """
-    good = [v for v in target.mirrors if v.good and not v.withdrawn]
-    confirmed = [version for version in good if version.confirmed]
-    newest = good[:1] + confirmed[:1]
+    good = [v for v in target.mirrors if v.may_be_followed and not v.withdrawn]
+    served = [version for version in good if version.has_served]
+    newest = good[:1] + served[:1]
     return {v.id for v in newest if is_usable(v, Purpose.ROLLOUT, target.facts_of(v))}
 
 

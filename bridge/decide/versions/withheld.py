@@ -72,7 +72,7 @@ def _was_the_former_version(_: SecretVersion, facts: Facts) -> bool:
 
 
 def _is_known_to_work(version: SecretVersion, facts: Facts) -> bool:
-    return bool(version.good) or facts.had_it
+    return version.has_served or facts.had_it
 
 
 def _is_everywhere(_: SecretVersion, facts: Facts) -> bool:

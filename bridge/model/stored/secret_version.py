@@ -77,6 +77,7 @@ class SecretVersion:
         instance: The bridge instance that manages it.
         secret: The secret's name in the configuration.
         good: When all services had converged and baked on it, RFC 3339; empty until then.
+            Rules ask ``may_be_followed`` or ``is_proved`` instead, since it can mean either.
         unconfirmed: The services for which ``good`` is not reported; None without any.
         unused: Since when no service or task has referred to it while a newer version is good, RFC
             3339; otherwise empty.
@@ -300,6 +301,38 @@ class SecretVersion:
         return quarantine is not None and quarantine.by == By.RESTORE
 
     @property
+    def may_be_followed(self) -> bool:
+        """Whether its rollout is over, so that other services, aliases and credentials go on.
+
+        That does not show that its value works: a service of unknown kind may only have exited.
+        """
+        return bool(self.good)
+
+    @property
+    def is_proved(self) -> bool:
+        """Whether all its services have once shown that they work on it."""
+        return bool(self.confirmed)
+
+    @property
+    def has_served(self) -> bool:
+        """Whether it counts as a former value, which may be revoked or rolled back to.
+
+        An unconfirmed version may have the new password beside a wrong host. That cannot be so for
+        the first value, which replaced none, nor for a credential that Vault has issued.
+        """
+        is_first = not (self.replaces or (self.since and self.since.rotated))
+        return self.is_proved or (self.may_be_followed and (is_first or bool(self.leased)))
+
+    @property
+    def has_served_anywhere(self) -> bool:
+        """Whether it ``has_served``, or is still short of that only because of other services."""
+        return self.has_served or (self.baked_anywhere and not self.unconfirmed)
+
+    def is_unconfirmed_by(self, service_name: str) -> bool:
+        """Return whether a service's exits with 0 withhold the version's confirmation."""
+        return self.unconfirmed is not None and service_name in self.unconfirmed.services
+
+    @property
     def confirmed(self) -> str:
         """``good`` as reports may show it: empty until the version is first confirmed."""
         is_withheld = self.unconfirmed and not self.unconfirmed.was_confirmed
@@ -442,12 +475,12 @@ class SecretVersion:
     def is_proved_for(self, service_id: str) -> bool:
         """Return whether this version is proven, so a failure counts against the service.
 
-        A good version is proven. So is one on which the service was healthy until an operator
-        rolled it back, if the service is returning because the operator's choice failed. No other
-        rollback targets a version that is quarantined for all.
+        A version that ``has_served`` is. So is one on which the service was healthy until an
+        operator rolled it back, if the service is returning because the operator's choice failed.
+        No other rollback targets a version that is quarantined for all.
         """
         record = self.open_record(service_id)
-        return bool(self.good or (record and record.back and self.withdrawn))
+        return self.has_served or bool(record and record.back and self.withdrawn)
 
     def is_sound_for(self, service_id: str) -> bool:
         """Return whether the service has baked on the version, or ``has_failed`` is false."""

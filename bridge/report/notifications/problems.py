@@ -228,7 +228,7 @@ def _happening(outcome: Outcome, world: World, instance: str) -> Happening | Non
     versions = world.swarm.mirrors_of(instance, action.secret)  # the newest first
     new = world.swarm.mirror_by_id.get(action.secret_id)
     older_good = (
-        version for version in versions if new and version.good and version.order < new.order
+        version for version in versions if new and version.has_served and version.order < new.order
     )
     previous = next(older_good, None)
     if new is None or previous is None:

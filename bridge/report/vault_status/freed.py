@@ -22,7 +22,7 @@ def freed_by(
     The caller must have established that no other value than that of ``complete`` is needed.
     """
     same = ids_with_same_value(complete, versions)
-    good = [version for version in versions if version.good and version.id not in same]
+    good = [version for version in versions if version.has_served and version.id not in same]
     # A copy from `resync` has no label of its own.
     labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
     if labelled:
