@@ -58,6 +58,7 @@ SIMULATIONS = frozenset(
         "decide/rollout/test_repairs.py",
         "decide/rollout/test_split_pair.py",
         "decide/rollout/test_together.py",
+        "decide/rollout/test_unknown_kind.py",
         "decide/services/test_health_stops.py",
         "decide/test_clean_up.py",
         "decide/test_several_files.py",

@@ -352,8 +352,9 @@ class Rollout(Model):
     that a deploy or swarm-cronjob starts again."""
     guess_workers: bool = True
     """Whether tasks that exit with 0 can confirm a version without `kind: worker`. A failing server
-    may exit like that too, so `init` writes `false`. Such a service then still gets each version,
-    but its secrets are `Held` until it has a `kind`."""
+    may exit like that too, so `init` writes `false`. A service without a `kind` is then a server.
+    One that keeps exiting on the former version too gets each version, but its secrets are `Held`
+    until it has a `kind` or stays up."""
     services: dict[ServicePattern, ServiceKeys] = {}
     """`kind` and `on_finished_job` for services that no secret lists, by service name or pattern.
     For each key, the first match applies.

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from bridge.decide.services.workers import TIMER_DELAY
+from bridge.decide.services.guess import TIMER_DELAY
 from bridge.errors import NOT_UNDERSTOOD, ConfigError, Problem
 from bridge.keys.durations import duration
 from bridge.runtime.text_files import MIB

@@ -48,7 +48,9 @@ def play(row, *, checks_reuse=False, has_races=True, guesses_workers=False):
             day.follow_advice()
             day.run_until(day.at + OVERTIME)
     if row.secret == "leak" and row.neighbour in ("broken", "slow") and record.replaced_at:
-        record.replaced_alone_at = _replaced_alone_at(row, seed, record.replaced_at, guesses_workers)
+        record.replaced_alone_at = _replaced_alone_at(
+            row, seed, record.replaced_at, guesses_workers
+        )
     return record
 
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 import yaml
 
 from bridge.errors import Exit
+from tests.integration.exits import exits, on_the_first_version, task_ids, tasks
 from tests.integration.vault_status import enable, wait
 from tests.support.processes import eventually
 
@@ -15,33 +14,6 @@ pytestmark = pytest.mark.delivery
 
 WORKER = 'trap "exit 0" TERM; grep -q hasty /run/secrets/key && exit 0; sleep 8 & wait'
 SERVER = 'trap "exit 0" TERM; grep -q poison /run/secrets/key && exit 3; sleep 9999 & wait'
-
-
-def on_the_first_version(lab, script, delay=3, action="continue", **container):
-    """Create a service on v1 that Swarm restarts after a delay, and never rolls back by itself."""
-    lab.secret("key", {})
-    lab.rotate("key")
-    lab.sync()
-    secrets, update = [(lab.name("key_v1"), "key")], {"FailureAction": action}
-    command, is_timer = ["sh", "-c", script], delay > 60
-    fields = {"command": command, "secrets": secrets, "update": update, **container}
-    lab.service("api", runs=not is_timer, replicas=1, **fields)
-    policy = {"Condition": "any", "Delay": delay * 10**9}
-    lab.swarm.update_service(
-        lab.name("api"), lambda spec: spec["TaskTemplate"].update(RestartPolicy=policy)
-    )
-
-
-def tasks(lab):
-    return lab.swarm.call("GET", "/tasks", filters=json.dumps({"service": [lab.name("api")]}))
-
-
-def task_ids(lab):
-    return {task["ID"] for task in tasks(lab)}
-
-
-def exits(lab):
-    return sum(task["Status"]["State"] == "complete" for task in tasks(lab))
 
 
 def test_a_worker_is_judged_by_how_it_ran_on_the_former_version(lab):

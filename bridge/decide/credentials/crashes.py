@@ -19,7 +19,9 @@ from bridge.decide.credentials.usable import update_may_be_the_cause
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.use import crashes_on, recent_failures
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import Service
+from bridge.model.swarm.presumed_kind import unknown_until
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.view import SwarmView
 
 MOST_FOR_CRASHES = 3
 """Generations in a row that are issued for crashes, if each becomes good and the crashes return."""
@@ -27,10 +29,11 @@ MOST_FOR_CRASHES = 3
 
 def crashing_services(version: SecretVersion, context: Context) -> list[Service]:
     """Return the services that crash on a good lease, unless an update may be the cause."""
-    if not (version.good and version.identity.source.has_lease):
+    if not (version.may_be_followed and version.identity.source.has_lease):
         return []
     swarm, now = context.swarm, context.now
-    failed_ids = {task.service_id for task in recent_failures(version, swarm, now)}
+    failures = recent_failures(version, swarm, now)
+    failed_ids = {task.service_id for task in failures if not _may_be_a_run(task, swarm)}
     crashing = []
     for service in swarm.services_by_secret.get(version.id, ()):
         if service.id not in failed_ids:
@@ -42,6 +45,18 @@ def crashing_services(version: SecretVersion, context: Context) -> list[Service]
         if keeps_failing(service, version, swarm, now):
             crashing.append(service)
     return crashing
+
+
+def _may_be_a_run(task: Task, swarm: SwarmView) -> bool:
+    """Return whether a task is the single exit with 0 of a service that is presumed a server.
+
+    A worker without a ``kind`` would otherwise get a credential after each run, and so never show
+    the second exit on one version that makes its kind unknown.
+    """
+    service = swarm.service_by_id[task.service_id]
+    if not (service.presumed and task.exited_with_0):
+        return False
+    return not unknown_until(service, swarm, is_leaving=True)
 
 
 def _awaits_replacement(service: Service, context: Context) -> bool:

@@ -165,7 +165,7 @@ def _is_at_rest(target: Target, result: SecretResult) -> bool:
     if target.secret.leased or target.create or not target.mirrors:
         return False
     newest = target.mirrors[0]
-    if not newest.good or newest.quarantined:
+    if not newest.may_be_followed or newest.unconfirmed or newest.quarantined:
         return False
     if result.holds or result.postponed or result.valid_until == AT_ONCE:
         return False

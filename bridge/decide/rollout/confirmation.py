@@ -1,4 +1,4 @@
-"""Withholds the confirmation of a version that only a guessed worker vouches for (I16).
+"""Withholds the confirmation of a version that only a service of unknown kind vouches for (I16).
 
 A server behind ``app | tee`` exits with 0 whenever its password is refused. If v1 is revoked and v2
 has a typo, it looks exactly like a worker. With ``guess_workers: false`` that proves nothing.
@@ -6,54 +6,101 @@ has a typo, it looks exactly like a worker. With ``guess_workers: false`` that p
 The rollout still treats the service as a worker, so v2 gets the label ``good``: other services,
 aliases and the next credential wait for nobody. But v2 also gets the label ``unconfirmed``. While
 it has that, no older version is unused, `wait` does not succeed, and no ``good`` event is recorded.
-The label goes once the service has a ``kind`` and works as such, or once its tasks stay up.
+Only a task takes a service off the label: it works as its ``kind`` demands, or it stays up.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
+from bridge.decide.context import Context
 from bridge.decide.decision import NOTHING, Decision, one_by_one
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.unknown_kind import guessed_runs, steps_to_declare
+from bridge.decide.services.unknown_kind import guessed_runs, steps_to_declare, withholds_success
+from bridge.decide.services.workers import seems_a_worker
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import may_crash_on
-from bridge.model.advice.step import Steps
+from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.unconfirmed import Unconfirmed
-from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.presumed_kind import unknown_until
+from bridge.model.swarm.service import LATELY, Presumed
+from bridge.model.swarm.task_history import FAILURES
+from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
 
 
 def services_in_doubt(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> frozenset[str]:
-    """Return the names of the services that withhold a version's confirmation."""
-    doubtful = (r for r in rollouts if r.context.now < _doubt_ends_at(r, version))
-    return frozenset(rollout.service.name for rollout in doubtful)
+    """Return the names that a version's label should have. A removed service stays in it."""
+    names = set(version.unconfirmed.services if version.unconfirmed else ())
+    for rollout in rollouts:
+        name, now = rollout.service.name, rollout.context.now
+        if now < _doubt_ends_at(rollout, version):
+            # A service at 0 has not tried the version, so the others' proof stands.
+            if rollout.service.desired_tasks:
+                names.add(name)
+        elif name in names and now >= _proves_at(rollout, version):
+            names.remove(name)
+    return frozenset(names)
 
 
 def _doubt_ends_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when a service's present tasks will have outlasted its exits; 0 without any doubt."""
+    """Return when a service's present tasks will have settled its kind; 0 without any doubt."""
     service, context = rollout.service, rollout.context
+    if service.presumed:
+        is_unknown = service.presumed == Presumed.UNKNOWN
+        return unknown_until(service, context.swarm) if is_unknown else 0.0
     if context.rollout.guesses_workers or service.declared is not None or service.is_job:
         return 0.0
+
+    # It has a health check or a port, and the guess may take it for a worker all the same.
     runs = guessed_runs(service, context.swarm, [version.id])
-    # Deploys and scaling erase the task history, and the label remembers.
-    is_labelled = version.unconfirmed and service.name in version.unconfirmed.services
+    is_labelled = version.is_unconfirmed_by(service.name)
     if not (runs or is_labelled):
         return 0.0
     longest = max((run.seconds for run in runs), default=0.0)
     outlasted_at = _up_since(rollout, version) + max(LATELY, 2 * longest)
-    if is_labelled or not version.good:
+    if is_labelled or not version.may_be_followed:
         return outlasted_at
     # Old exits stay in the history, and must not bring a settled doubt back with each deploy.
     last_exit = max(run.task.seen for run in runs)
     return min(outlasted_at, last_exit + service.restart_delay + LATELY)
+
+
+def _proves_at(rollout: ServiceRollout, version: SecretVersion) -> float:
+    """Return when a service of known kind will have worked as such; infinity if it is not about to.
+
+    ``kind: server`` ends the doubt too, but turns the same exits into failures.
+    """
+    service, history, context = rollout.service, rollout.history, rollout.context
+    if service.torn or version.id not in service.secret_ids or version.is_rolling_to(service.id):
+        return inf
+    if rollout.status.unhealthy or may_crash_on(version, context.swarm, context.now):
+        return inf
+    tasks = [task for task in history.tasks if version.id in task.secret_ids]
+    if service.is_job:
+        return 0.0 if any(task.exited_with_0 for task in tasks) else inf
+    if rollout.status.lacks_tasks:
+        return inf
+    if any(task.id in rollout.observed.progress.runs.regular for task in tasks):
+        return 0.0
+    return _up_since(rollout, version) + _time_to_stay_up(rollout, version)
+
+
+def _time_to_stay_up(rollout: ServiceRollout, version: SecretVersion) -> float:
+    """Return the seconds after which a running task has confirmed a version."""
+    service, history, context = rollout.service, rollout.history, rollout.context
+    if service.restart_delay >= LATELY and not service.is_server:
+        return inf  # a timer's run may fail at its very end
+    if seems_a_worker(service, context.swarm) or any(history.ended(FAILURES, having=[version.id])):
+        return LATELY  # the task may be about to end as those before it did
+    return max(context.rollout.bake, history.steady_after)
 
 
 def _up_since(rollout: ServiceRollout, version: SecretVersion) -> float:
@@ -62,71 +109,120 @@ def _up_since(rollout: ServiceRollout, version: SecretVersion) -> float:
     return min((task.seen for task in running if version.id in task.secret_ids), default=inf)
 
 
-def withhold_confirmation(target: Target, rollouts: Sequence[ServiceRollout]) -> Decision:
-    """Return the holds and labels for a secret's versions in use. No update waits for them."""
-    if not rollouts:
+def withhold_confirmation(
+    target: Target,
+    rollouts: Sequence[ServiceRollout],
+    context: Context,
+    written: Collection[str] = (),
+) -> Decision:
+    """Return the holds and labels for a secret's versions in use. No update waits for them.
+
+    Args:
+        written: Ids of the versions whose labels ``good_mark`` writes in this cycle.
+    """
+    if context.rollout.guesses_workers and not any(v.unconfirmed for v in target.own):
         return NOTHING
-    if rollouts[0].context.rollout.guesses_workers and not any(v.unconfirmed for v in target.own):
-        return NOTHING
-    holds: list[Hold] = []
+    holds = list(_holds_for_removed(target, rollouts, context))
     wake: list[float] = []
     versions: dict[str, SecretVersion] = {}
     for rollout in rollouts:
-        service, binding = rollout.service, rollout.bindings[target.secret.name]
+        binding = rollout.bindings[target.secret.name]
         version = binding.current
         if version is None:
             continue
         # The label precedes the rollout's end, or another secret of the path would free the value.
         versions[version.id] = version
-        if binding.swap or version.is_rolling_to(service.id):
+        if binding.swap or version.is_rolling_to(rollout.service.id):
             continue  # the rollout says more than a hold
-        ends_at = _doubt_ends_at(rollout, version)
-        if rollout.context.now >= ends_at:
-            continue
-        message = (
-            f"its tasks exit with 0 on {version.docker_name}. That confirms nothing, since it may"
-            " be a worker or a failing server"
-        )
-        steps = _steps_to_confirm(service.name)
-        holds.append(binding.held(Reason.KIND_UNKNOWN, message, steps=steps))
-        if ends_at < inf:
-            wake.append(ends_at)
-    marks = (mark for v in versions.values() for mark in _label_changes(v, rollouts))
+        if awaited := _awaited_proof(rollout, version):
+            ends_at, message, steps = awaited
+            holds.append(binding.held(Reason.KIND_UNKNOWN, message, steps=steps))
+            if ends_at < inf:
+                wake.append(ends_at)
+    others = (version for version in versions.values() if version.id not in written)
+    marks = (mark for version in others for mark in _label_changes(version, rollouts))
     return Decision(chains=one_by_one(*marks), holds=tuple(holds), wake=tuple(wake))
 
 
-def _steps_to_confirm(service: str) -> Steps:
-    """Return the usual steps, with the service's own lines of the configuration."""
+def _awaited_proof(
+    rollout: ServiceRollout, version: SecretVersion
+) -> tuple[float, str, Steps] | None:
+    """Return until when a service withholds a confirmation, with the message and the steps."""
+    service, now = rollout.service, rollout.context.now
     read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
-    as_worker, as_server = steps_to_declare(service)
-    return read_log, replace(as_worker, then=True), as_server, deploy
+    is_labelled = version.is_unconfirmed_by(service.name)
+    unproved = f"its tasks have exited with 0, and none has confirmed {version.docker_name} since"
+    ends_at = _doubt_ends_at(rollout, version)
+    if now < ends_at:
+        message = (
+            f"its tasks exit with 0. That does not confirm {version.docker_name}, since it may be a"
+            " worker or a failing server"
+        )
+        as_worker, as_server = steps_to_declare(service.name)
+        steps: Steps = (read_log, replace(as_worker, then=True), as_server, deploy)
+        if not _has_exited_on(rollout, version) and ends_at < inf:
+            message = f"{unproved}. Its task does so by staying up until {timestamp(ends_at)}"
+    elif is_labelled and now < (ends_at := _proves_at(rollout, version)):
+        message, steps = unproved, (read_log,)
+        if ends_at < inf:
+            message += f". Its task does so by staying up until {timestamp(ends_at)}"
+    else:
+        return None
+    if service.desired_tasks:
+        return ends_at, message, steps
+    if not is_labelled:
+        return None
+    scale_up = Step(f"scale {service.name} up, and let a task work")
+    return inf, f"{unproved}. It is scaled to 0, which proves nothing", (scale_up,)
+
+
+def _has_exited_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    return any(t.exited_with_0 and version.id in t.secret_ids for t in rollout.observed.tasks)
+
+
+def _holds_for_removed(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> Iterator[Hold]:
+    """Yield a hold for each service that has left before it confirmed the version in use."""
+    swarm = context.swarm
+    in_use = [version for version in target.own if version.id in swarm.services_by_secret]
+    for version in (in_use or target.mirrors)[:1]:
+        if version.unconfirmed is None or not withholds_success(version, swarm):
+            continue
+        message = (
+            f"its tasks exited with 0, and it was removed or lost the secret before one confirmed"
+            f" {version.docker_name}"
+        )
+        replace_it = Command("rotate") if version.leased else Write()
+        for name in sorted(version.unconfirmed.services - {r.service.name for r in rollouts}):
+            steps = (
+                Step(f"deploy {name} again, and let a task work"),
+                Step("let the others prove a new version", replace_it, when="it is gone for good"),
+            )
+            yield Hold(
+                secret=version.secret,
+                service=name,
+                reason=Reason.KIND_UNKNOWN,
+                message=message,
+                steps=steps,
+            )
 
 
 def _label_changes(
     version: SecretVersion, rollouts: Sequence[ServiceRollout]
 ) -> Iterator[Annotate]:
     names = services_in_doubt(version, rollouts)
-    label = version.unconfirmed or Unconfirmed(was_confirmed=bool(version.good))
-    if not names <= label.services:
-        put = {UNCONFIRMED: replace(label, services=label.services | names).write()}
+    label = version.unconfirmed or Unconfirmed(was_confirmed=version.may_be_followed)
+    if names and names != label.services:
+        put = {UNCONFIRMED: replace(label, services=names).write()}
         yield Annotate.on(version, reason=Reason.KIND_UNKNOWN, why=why_withheld(names), put=put)
-    if names or version.unconfirmed is None or not version.good:
-        return
-    # `kind: server` ends the doubt too, but turns the same exits into failures.
-    if all(_works_on(r, version) for r in rollouts if r.service.name in label.services):
-        reason = Reason.SUPERSEDED if label.was_confirmed else Reason.CONVERGED
-        why = "it is good: every service works on it"
+    elif version.unconfirmed and not names:
+        reason, why = Reason.SUPERSEDED, "no service of unknown kind withholds its confirmation"
+        if version.may_be_followed and not label.was_confirmed:
+            reason, why = Reason.CONVERGED, "it is good: every service works on it"
         yield Annotate.on(version, reason=reason, why=why, drop=frozenset({UNCONFIRMED}))
-
-
-def _works_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    service, context = rollout.service, rollout.context
-    if service.torn or version.id not in service.secret_ids or rollout.status.unhealthy:
-        return False
-    is_up = service.is_job or not rollout.status.lacks_tasks
-    return is_up and not may_crash_on(version, context.swarm, context.now)
 
 
 def why_withheld(names: frozenset[str]) -> str:
     """Return the log's words for writing the label."""
-    return f"it is not confirmed, since tasks of {', '.join(sorted(names))} exit with 0 on it"
+    return f"it is not confirmed, since tasks of {', '.join(sorted(names))} exit with 0"

@@ -69,8 +69,9 @@ def _upkeep_of_secret(
     """
     swarm = context.swarm
     hand_made = context.hand_made_of(target.secret.source)
+    good = list(good_mark(target, rollouts, context))
     marks = (
-        *good_mark(target, rollouts, context),
+        *good,
         *first_task_marks(target, rollouts, context),
         *failed_alias_marks(target, rollouts, context),
         *records_over(target, rollouts, context),
@@ -89,8 +90,8 @@ def _upkeep_of_secret(
         chains += one_by_one(*deletion_marks(target), *pruning.removals)
     chains += (*_verdict_notes(target, context), *approvals_over(target, swarm.approvals, swarm))
     wake = (*pruning.wake, *_deletion_times(target, context))
-    decision = Decision(chains=chains, wake=wake) + withhold_confirmation(target, rollouts)
-    return decision.about(target.secret.name)
+    withheld = withhold_confirmation(target, rollouts, context, [mark.secret_id for mark in good])
+    return (Decision(chains=chains, wake=wake) + withheld).about(target.secret.name)
 
 
 def _unmasked_marks(target: Target, context: Context) -> Iterator[Annotate]:
@@ -152,14 +153,13 @@ def good_mark(
         put = {GOOD: timestamp(context.now)}
         reason = Reason.CONVERGED
         names = services_in_doubt(version, rollouts)
-        if version.unconfirmed:
-            names |= version.unconfirmed.services
+        drop = frozenset({UNCONFIRMED} if version.unconfirmed and not names else ())
         if names:
             # One write has both labels, so that no crash leaves the version confirmed (I10).
             put[UNCONFIRMED] = Unconfirmed(names).write()
             reason = Reason.KIND_UNKNOWN
             why = why_withheld(names)
-        yield Annotate.on(version, reason=reason, why=why, put=put)
+        yield Annotate.on(version, reason=reason, why=why, put=put, drop=drop)
 
 
 def commands_over(

@@ -54,7 +54,9 @@ def proof_of(
 ) -> Proof:
     """Return the longest proof that any of some versions needs on a service."""
     versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)
-    unproven = frozenset(v.id for v in versions if not (v.good or v.has_baked(service.id)))
+    unproven = frozenset(
+        v.id for v in versions if not (v.may_be_followed or v.has_baked(service.id))
+    )
     if not unproven or not service.desired_tasks:
         return Proof()  # a rollback or a repair brings a proven version
     settings, runs = context.rollout, progress.runs
@@ -78,8 +80,21 @@ def proof_of(
         note = "waiting for a run on this version to end"
         if run < inf:
             note += f", at most until {timestamp(until)}"
+        note += _why_so_long(service, run, settings.timeout)
         proofs.append(Proof(until, note))
     return max(proofs)
+
+
+def _why_so_long(service: Service, run: float, timeout: float) -> str:
+    """Return the sentences that explain a proof beyond ``rollout.timeout``; else empty."""
+    if run == inf and service.restart_delay > timeout:
+        return f". The next one follows its restart delay of {service.restart_delay:g} s"
+    if not timeout < run < inf:
+        return ""
+    why = f". That outlasts rollout.timeout, since a run has taken {run / 2:.0f} s before"
+    if service.declared is None:
+        why += ". If its tasks should stay up, give it `kind: server`"
+    return why
 
 
 def _stay_up(until: float, cause: str) -> Proof:

@@ -8,7 +8,9 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.services.bake import bake_ends_at, proof_of
+from bridge.decide.services.guess import known_uptime
 from bridge.decide.services.progress import (
+    NO_ERROR,
     Progress,
     exit_without_error,
     on_trial,
@@ -20,7 +22,9 @@ from bridge.decide.services.workers import runs_of
 from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 
 
@@ -76,6 +80,8 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     runs = runs_of(service, context)
     expected = context.swarm.history_of(service).expected
     progress = progress_of(service, tasks, candidates or service.secret_ids, runs, expected)
+    if progress.error == exit_without_error(service) and _may_be_a_worker(service, context):
+        progress = replace(progress, error=NO_ERROR)
     watch = watched(
         service, progress, context.memory.watches.get(service.id), now, settings=context.rollout
     )
@@ -145,13 +151,30 @@ def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, .
 
     A loop is only reported, and excuses no later version.
     """
-    loop = context.swarm.history_of(service).loop_to_report(context.now)
+    history = context.swarm.history_of(service)
+    loop = history.loop_to_report(context.now)
     if loop is None:
         return "", ()
     error = loop.latest.error or "no error"
     if loop.latest.exited_with_0:
-        error = exit_without_error(service)
-    return f"its tasks fail again and again; the latest reported: {error}", (loop.expires_at,)
+        error = NO_ERROR if _may_be_a_worker(service, context) else exit_without_error(service)
+
+    recovered_at = loop.latest.seen + RECOVERED
+    is_up = sum(task.running for task in history.tasks) >= service.desired_tasks
+    if is_up and context.now >= recovered_at:
+        until = timestamp(loop.expires_at)
+        message = f"its tasks are up again, but count as failing until {until}"
+        message += ". They failed repeatedly"
+        return f"{message}; the latest reported: {error}", (loop.expires_at,)
+    wake = (recovered_at, loop.expires_at) if is_up else (loop.expires_at,)
+    return f"its tasks fail again and again; the latest reported: {error}", wake
+
+
+def _may_be_a_worker(service: Service, context: Context) -> bool:
+    """Return whether no new version explains a service's exits, and no task has ever stayed up."""
+    if service.declared or on_trial(service, context.swarm, context.instance):
+        return False
+    return known_uptime(service, context) < LATELY
 
 
 def is_own(service: Service, context: Context) -> bool:

@@ -215,8 +215,8 @@ def last_error(
 
 
 def exit_without_error(service: Service | None) -> str:
-    """Return the words for an exit with 0, which advise ``kind`` unless it is set already."""
-    return _EXITED_WITH_0 if service and service.declared else NO_ERROR
+    """Return the words for an exit with 0, which advise ``kind`` only if nothing shows the kind."""
+    return _EXITED_WITH_0 if service and (service.declared or service.serves) else NO_ERROR
 
 
 def is_coming_back(service: Service, tasks: Iterable[Task]) -> bool:

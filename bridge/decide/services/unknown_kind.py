@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from bridge.decide.services.workers import is_timer, seems_a_worker
+from bridge.decide.services.guess import is_timer
+from bridge.decide.services.workers import seems_a_worker
 from bridge.model.advice.step import Setting, Step, Steps
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, Service
 from bridge.model.swarm.task_history import Expected, Run
 from bridge.model.swarm.view import SwarmView
@@ -39,6 +41,20 @@ def may_need_kind(service: Service, swarm: SwarmView) -> bool:
     if any(sum(run.seconds < LATELY for run in runs) > 1 for runs in runs_by_slot):
         return True
     return any(runs_by_slot) and seems_a_worker(service, swarm)
+
+
+def withholds_success(version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a version's label ``unconfirmed`` must keep `wait` from succeeding.
+
+    It need not if the version is proved and replaces none, and the services that exited are gone.
+    """
+    if version.unconfirmed is None:
+        return False
+    users = swarm.services_by_secret.get(version.id, ())
+    if not version.is_proved or any(version.is_unconfirmed_by(user.name) for user in users):
+        return True
+    versions = swarm.mirrors_of(version.instance, version.secret)
+    return any(other.order < version.order for other in versions)
 
 
 def steps_to_declare(name: str) -> Steps:

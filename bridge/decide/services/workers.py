@@ -5,25 +5,36 @@ delay. Exit code 0 is weak evidence, since a server has it too when the engine s
 unhealthy. So a worker's runs are compared with the *usual run*: the shortest one on the former
 version. Rollout records store it, since Swarm keeps few tasks. One short run of a timer is regular:
 the extra one that a rollout starts may have little to do, and the next one is far off.
+
+A service without a ``kind`` is rolled as a worker if ``guess.py`` says so, or if it is of unknown
+kind by ``model/swarm/presumed_kind.py``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from math import ceil, inf
 
 from bridge.decide.context import Context
+from bridge.decide.services.guess import (
+    LONGEST_RESTART,
+    SHORTEST_RUN,
+    UNFINISHED_RUN,
+    ended_lives,
+    guessed_run,
+    has_timer_delay,
+    is_plainly_a_worker,
+    is_timer,
+    stored_uptime,
+    telling_runs,
+)
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory, TaskOutcome
+from bridge.model.swarm.presumed_kind import unknown_until
+from bridge.model.swarm.service import LATELY, Presumed, Service, Task
+from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import UPTIME
-
-SHORTEST_RUN = 5.0
-"""Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
 
 REGULAR_SHARE = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
@@ -31,26 +42,11 @@ REGULAR_SHARE = 1 / 6
 _SHARE_AT_START = 0.4
 """That share for a task which exits within ``SHORTEST_RUN``, as one does that cannot log in."""
 
-LONGEST_RESTART = 10.0
-"""Seconds on top of the restart delay within which a worker's next task must run."""
-
-TIMER_DELAY = 10.0
-"""The shortest restart delay, in seconds, that makes a service look like a timer."""
-
 _OUTLASTING = 2
 """The multiple of the longest known run after which a run is not expected to end any more."""
 
-_CLEARLY_LONGER = 1.25
-"""The multiple of a service's runs by which an earlier uptime shows that they are new."""
-
-_SHORTEST_UPTIME = 30.0
-"""Seconds up to which no task counts as having stayed up."""
-
 _ENOUGH_RUNS = 3
 """The number of runs that outweigh a shorter one on an earlier version."""
-
-_UNFINISHED_RUN = 2 * SHORTEST_RUN
-"""The most seconds that count of a run which has not finished; later ones may be much shorter."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -93,9 +89,9 @@ def runs_of(service: Service, context: Context) -> Runs:
     if not _is_worker(service, record, runs_by_slot):
         return NO_RUNS
 
-    usual = record.run if record else 0.0
-    is_judged = not _exits_mean_nothing(service, context)
-    expected = usual if is_judged and not _has_timer_delay(service) else 0.0
+    # No run of a service of unknown kind is too short: those on the former version may have failed.
+    usual = record.run if record and not service.presumed else 0.0
+    expected = 0.0 if has_timer_delay(service) else usual
     regular: set[str] = set()
     resting: dict[str, float] = {}
     slots = [slot.without_outlived_updates() for slot in history.slots]
@@ -112,18 +108,10 @@ def runs_of(service: Service, context: Context) -> Runs:
         usual=usual,
         regular=frozenset(regular),
         resting=frozenset(resting),
-        early=is_judged and _exits_early(service, runs_by_slot, usual),
+        early=_exits_early(service, runs_by_slot, usual),
         until=min(resting.values(), default=None),
         exited=frozenset(run.task.id for runs in runs_by_slot for run in runs),
     )
-
-
-def _exits_mean_nothing(service: Service, context: Context) -> bool:
-    """Return whether exits with 0 on both versions count neither for the new one nor against it.
-
-    The rollout then goes on as a worker's, and ``rollout/confirmation.py`` withholds the success.
-    """
-    return not (context.rollout.guesses_workers or service.declared or service.serves)
 
 
 def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
@@ -131,8 +119,8 @@ def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     if _is_worker(service, swarm.latest_record(service), runs_by_slot):
         return True
-    is_guessed = not service.exits and service.declared is None
-    return is_guessed and _is_plainly_a_worker(service, runs_by_slot)
+    is_guessed = not (service.exits or service.declared or service.presumed)
+    return is_guessed and is_plainly_a_worker(service, runs_by_slot)
 
 
 def _is_worker(
@@ -143,33 +131,18 @@ def _is_worker(
         return False  # it is a job
     if service.declared is not None:
         return service.declared == ServiceKind.WORKER
+    if service.presumed:
+        return service.presumed == Presumed.UNKNOWN
     if record is not None:
         return record.run > 0  # it did so on the former version too
-    return _is_plainly_a_worker(service, runs_by_slot)
-
-
-def _is_plainly_a_worker(service: Service, runs_by_slot: Sequence[Sequence[Run]]) -> bool:
-    """Return whether runs look like a worker's, although nothing is there to compare them with."""
-    if service.serves or not any(runs_by_slot):
-        return False
-    if is_timer(service):
-        return True
-    return any(sum(run.seconds >= SHORTEST_RUN for run in runs) > 1 for runs in runs_by_slot)
-
-
-def is_timer(service: Service) -> bool:
-    """Return whether a spec has a long restart delay, and neither a health check nor a port."""
-    return _has_timer_delay(service) and not service.serves
-
-
-def _has_timer_delay(service: Service) -> bool:
-    return service.restart_delay >= TIMER_DELAY
+    return is_plainly_a_worker(service, runs_by_slot)
 
 
 def longest_run(service: Service, swarm: SwarmView) -> float:
     """Return the whole seconds of the longest run that is known of a worker; 0 if none is."""
     record = swarm.latest_record(service)
-    runs = [run for runs in swarm.history_of(service).runs_by_slot() for run in runs]
+    runs_by_slot = swarm.history_of(service).runs_by_slot()
+    runs = [run for runs in runs_by_slot for run in telling_runs(service, runs)]
     certain = [run for run in runs if not run.doubt]
     measured = max((max(1, round(run.seconds + run.doubt)) for run in certain or runs), default=0)
     return float(max(measured, record.longest_run if record else 0.0))
@@ -195,16 +168,16 @@ def proving_time(
         return 0.0
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
+    return _time_to_outlast(service, _run_to_outlast(service, record, swarm), timeout)
 
-    longest = _run_to_outlast(service, record, swarm)
-    if not _has_timer_delay(service):
-        # One that is always up, and exits only now and then, is as good as a server.
-        if longest <= timeout:
-            return _OUTLASTING * longest
-        if _exits_mean_nothing(service, context) and runs.usual < LATELY:
-            return _OUTLASTING * runs.usual  # the long run may be a server's life before it failed
-        return 0.0
-    if not longest and service.declared == ServiceKind.WORKER:
+
+def _time_to_outlast(service: Service, longest: float, timeout: float) -> float:
+    """Return the seconds after which a run that has not ended is a proof all the same."""
+    if not has_timer_delay(service) and longest > timeout:
+        return 0.0  # one that is always up, and exits only now and then, is as good as a server
+    if service.presumed and service.restart_delay < LATELY:
+        return min(_OUTLASTING * longest, LATELY)  # a task that lasts so long makes it a server
+    if not longest and has_timer_delay(service) and (service.declared or service.presumed):
         return timeout  # its runs end, but nobody has seen when
     return _OUTLASTING * longest
 
@@ -308,93 +281,27 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
         measure: Whether the present tasks show how the service should behave. Otherwise, and if
             none of them has exited yet, the latest record's run still applies.
     """
+    swarm = context.swarm
     if service.exits or service.declared == ServiceKind.SERVER:
         return 0.0
-    history = context.swarm.history_of(service)
-    record = context.swarm.latest_record(service)
-    recorded = record.run if record else 0.0
-    up_for = _longest_uptime(history, context.now)
-    if _counts_as_a_server(history, context, recorded, up_for):
+    if service.presumed and context.now >= unknown_until(service, swarm, is_leaving=True):
         return 0.0
+    history = swarm.history_of(service)
+    record = swarm.latest_record(service)
+    recorded = record.run if record else 0.0
+    runs: list[Run] | None = None
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
-        usual = _measured_run(service, runs, recorded, up_for)
-    elif recorded:
-        usual = recorded
-    else:
-        usual = _measured_run(service, _runs_before_doubt(history, context.swarm), 0.0, up_for)
-    if usual:
-        return usual
+    elif not recorded:
+        runs = _runs_before_doubt(history, swarm)
+    usual = _measured_run(service, runs or (), recorded)
 
-    # No task has exited yet.
+    up_for = _longest_uptime(history, context.now)
     if service.declared == ServiceKind.WORKER:
-        return float(round(min(up_for, _UNFINISHED_RUN)))
-    if record is None and is_timer(service) and up_for <= _UNFINISHED_RUN:
-        return 1.0  # none has stayed up either, so the restart delay is all that is known
-    return 0.0
-
-
-def _counts_as_a_server(
-    history: TaskHistory, context: Context, recorded: float, up_for: float
-) -> bool:
-    """Return whether exits with 0 count against the next version, despite earlier ones."""
-    service = history.service
-    if up_for > LATELY and _exits_mean_nothing(service, context) and not is_timer(service):
-        return True  # it stays up on its present version
-    return not recorded and _is_a_failing_server(history, context, up_for)
-
-
-def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) -> bool:
-    """Return whether a service stayed up before, and has runs only through some failure."""
-    service = history.service
-    longest, repeated = _longest_and_repeated(history)
-    if service.declared is not None or not longest or _exits_mean_nothing(service, context):
-        return False
-    uptime = _stored_uptime(service, context.swarm)
-    clearly_longer = max(_SHORTEST_UPTIME, _CLEARLY_LONGER * repeated + LONGEST_RESTART)
-    if service.serves:
-        return max(uptime, longest, up_for) > clearly_longer
-
-    # Without a sign in the spec, it may be a worker whose runs vary with its load.
-    if not repeated:
-        return False
-    if uptime > clearly_longer:
-        return True  # a loop does not become regular by lasting; `kind` settles it
-    return longest > clearly_longer and up_for > LATELY
-
-
-def _longest_and_repeated(history: TaskHistory) -> tuple[float, float]:
-    """Return the seconds of the longest run, and the most that two runs of one slot have lasted.
-
-    The former may be a server's uptime, which its first failure has ended.
-    """
-    longest = repeated = 0.0
-    for runs in filter(None, history.runs_by_slot()):
-        *shorter, longest_of_slot = sorted(run.seconds for run in runs)
-        longest = max(longest, longest_of_slot)
-        repeated = max([repeated, *shorter])
-    return longest, repeated
-
-
-def known_uptime(service: Service, context: Context) -> int:
-    """Return the most seconds that a task is known to have stayed up, for a new rollout record."""
-    history = context.swarm.history_of(service)
-    lives = _ended_lives(history)
-    lives += [context.now - task.seen for task in history.tasks if task.running and task.created]
-    if service.unhealthy_after:
-        for task in history.ended([TaskOutcome.LOST]):
-            if task.created and task.live:  # its node is down, so its end is unknown
-                lives.append(context.now - task.created - service.restart_delay)
-    return max(_stored_uptime(service, context.swarm), ceil(max(lives, default=0.0)))
-
-
-def _stored_uptime(service: Service, swarm: SwarmView) -> int:
-    record = swarm.latest_record(service)
-    uptime = record.uptime if record else 0
-    for secret in filter(None, map(swarm.secret_by_id.get, service.secret_ids)):
-        with suppress(ValueError):
-            uptime = max(uptime, int(secret.labels.get(UPTIME + service.id, 0)))
-    return uptime
+        return usual or float(round(min(up_for, UNFINISHED_RUN)))
+    if service.presumed:
+        return usual or 1.0  # the length counts only if it is declared a worker later
+    return guessed_run(history, context, usual, runs, up_for)
 
 
 def uptime_to_store(service: Service, context: Context) -> int | None:
@@ -409,33 +316,18 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
     if not any(history.runs_by_slot()) or seems_a_worker(service, swarm):
         return None
     # A running task is left out: it shows its own uptime, and that grows without an event.
-    uptime = ceil(max(_ended_lives(history)))
-    is_news = uptime > max(LATELY, 2 * _stored_uptime(service, swarm))
+    uptime = ceil(max(ended_lives(history)))
+    is_news = uptime > max(LATELY, 2 * stored_uptime(service, swarm))
     return uptime if is_news else None
 
 
-def _ended_lives(history: TaskHistory) -> list[float]:
-    service = history.service
-    lives = [run.seconds for runs in history.runs_by_slot() for run in runs]
-    if service.unhealthy_after:
-        # A deploy, a reboot or a kill may just have ended the only task that shows it is a server.
-        stopped = history.ended((TaskOutcome.REPLACED, TaskOutcome.LOST, TaskOutcome.CRASHED))
-        dated = (task for task in stopped if task.created and not task.live)
-        lives += [task.seen - task.created - service.restart_delay for task in dated]
-    return lives
-
-
-def _measured_run(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> float:
-    """Return the shortest of some runs, or else the recorded one; 0 for a server."""
+def _measured_run(service: Service, runs: Sequence[Run], recorded: float) -> float:
+    """Return the shortest of some runs, or else the recorded one."""
     usual = _shortest(runs) if runs else recorded
     if recorded and (len(runs) < _ENOUGH_RUNS or is_timer(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
-        usual = min(usual, recorded)
-    if service.declared == ServiceKind.WORKER:
-        return usual
-    if service.serves and usual < SHORTEST_RUN:
-        return 0.0  # a server that exits at once is in a crash loop, whatever its exit code
-    return 0.0 if _stays_up(service, runs, recorded, up_for) else usual
+        return min(usual, recorded)
+    return usual
 
 
 def _runs_before_doubt(history: TaskHistory, swarm: SwarmView) -> list[Run]:
@@ -471,14 +363,3 @@ def _shortest(runs: Sequence[Run]) -> float:
     else:
         shortest = min(run.seconds + run.doubt for run in runs)  # prefer what is known
     return float(max(1, round(shortest)))
-
-
-def _stays_up(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> bool:
-    """Return whether the present run is so long that the exits before it were a server's."""
-    longest = max((run.seconds for run in runs), default=recorded)
-    if up_for <= 2 * max(longest, SHORTEST_RUN):
-        return False
-    has_exited_often = len(runs) > 1 or recorded > 0
-    if has_exited_often and not service.serves:
-        return up_for > LATELY  # the runs of a worker vary with its load
-    return True  # somebody has stopped it once, or it was unhealthy for a while

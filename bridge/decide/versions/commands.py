@@ -137,10 +137,16 @@ def _current_and_earlier(
         released = [version for version in released if version.id in others]
     # A failure of one service rules a version out, even after a retry, until it is good.
     earlier = [version for version in released if not (version.has_failed or version.is_gone)]
-    if any(version.has_served_anywhere or version.unconfirmed for version in released):
-        # The others may be typos. Without any that has run, as with jobs alone, nothing is known.
-        earlier = [version for version in earlier if version.has_served_anywhere]
-    return current, earlier
+    return current, _without_possible_typos(earlier, released)
+
+
+def _without_possible_typos(
+    earlier: list[SecretVersion], released: Sequence[SecretVersion]
+) -> list[SecretVersion]:
+    """Return the versions that have worked; all if none has run, as with jobs alone."""
+    if not any(version.has_served_anywhere or version.unconfirmed for version in released):
+        return earlier
+    return [version for version in earlier if version.has_served_anywhere]
 
 
 def instead_of_former(name: str, versions: Sequence[SecretVersion]) -> str:

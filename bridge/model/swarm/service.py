@@ -135,6 +135,13 @@ PAUSED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
 UNFINISHED = MOVING | PAUSED
 
 
+class Presumed(StrEnum):
+    """The results of the rule in ``presumed_kind.py``."""
+
+    SERVER = "server"
+    UNKNOWN = "unknown"
+
+
 @dataclass(frozen=True, kw_only=True)
 class Service:
     """One service of the swarm, with its Spec and the state of its latest update.
@@ -177,6 +184,7 @@ class Service:
             healthy; 0 without a check.
         start_period: The seconds that it needs in addition for a task that never was.
         probe_interval: The seconds before that check's first probe, and between two.
+        presumed: Its kind by the rule of ``guess_workers: false``; None where that does not apply.
         parallelism: How many tasks an update replaces at once; 0 for all.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
@@ -236,6 +244,7 @@ class Service:
     start_period: float = 0.0
     probe_interval: float = 0.0
     parallelism: int = 1
+    presumed: Presumed | None = None
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
 
     def has_frame(self, stored: str) -> bool:
@@ -301,6 +310,11 @@ class Service:
     def is_job(self) -> bool:
         """Whether it is known to be a job, by its spec or its ``kind``, whatever its tasks do."""
         return self.kind == Kind.JOB or self.runs_once or self.declared == ServiceKind.JOB
+
+    @property
+    def is_server(self) -> bool:
+        """Whether each exit is a failure, by its ``kind`` or by ``guess_workers: false``."""
+        return self.declared == ServiceKind.SERVER or self.presumed == Presumed.SERVER
 
     @property
     def exits(self) -> bool:

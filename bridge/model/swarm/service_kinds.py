@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.model.configuration.desired import Rollout, ServiceKind
-from bridge.model.swarm.service import Service
+from bridge.model.swarm.presumed_kind import is_under_the_rule, unknown_until
+from bridge.model.swarm.service import Presumed, Service
 from bridge.model.swarm.view import SwarmView
 
 
 def with_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
-    """Return the view with each service's ``declared`` and ``scales_to_zero``."""
-    if not (rollout.services or rollout.scales_finished_jobs):
+    """Return the view with each service's ``declared``, ``presumed`` and ``scales_to_zero``."""
+    if rollout.guesses_workers and not (rollout.services or rollout.scales_finished_jobs):
         return view
     services = tuple(_with_kind(service, rollout, view) for service in view.services)
     return view if services == view.services else replace(view, services=services)
@@ -23,6 +24,9 @@ def _with_kind(service: Service, rollout: Rollout, view: SwarmView) -> Service:
         service = replace(service, declared=kind)
     if kind == ServiceKind.SERVER:
         service = replace(service, runs_once=False, may_complete=False, completed=False)
+    if not rollout.guesses_workers and is_under_the_rule(service):
+        presumed = Presumed.UNKNOWN if unknown_until(service, view) else Presumed.SERVER
+        return replace(service, presumed=presumed)
     if not service.is_job:
         return service
 

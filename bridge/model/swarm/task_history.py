@@ -77,9 +77,9 @@ class Expected(Enum):
         """Return what is expected of a service, given the record of its latest rollout."""
         if service.exits or service.declared == ServiceKind.WORKER:
             return cls.EXITS
-        if service.declared == ServiceKind.SERVER:
+        if service.is_server:
             return cls.SERVER_BY_KIND
-        if record and record.run:
+        if service.presumed or (record and record.run):
             return cls.EXITS
         if record and not record.done and 2 * service.unhealthy_after > LATELY:
             return cls.SERVER_BY_KIND  # its check is so slow that even a long run may be a stop

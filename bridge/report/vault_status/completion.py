@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
+from bridge.decide.services.unknown_kind import withholds_success
 from bridge.decide.versions.aliases import adopted_value_runs
 from bridge.decide.versions.use import has_run_on, may_crash_on, needed_values, same_content
 from bridge.model.cycle.actions import Annotate
@@ -56,7 +57,7 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
 def _is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
-    if version.unconfirmed and condition.services:
+    if withholds_success(version, swarm):
         return True  # exits with 0 are all that some service has shown
     if may_crash_on(version, swarm, swarm.as_of):
         return True  # the rollout of another secret hides that from the service's condition
@@ -83,9 +84,9 @@ def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, rest
     if any(version.id not in task.secret_ids for task in tasks):
         return False  # such as a task with the hand-made secret from before the bridge
     if service.reruns:
-        return bool(version.good) or has_run_on(service, version, swarm)
+        return version.may_be_followed or has_run_on(service, version, swarm)
     up = sum(task.running and not task.lost for task in tasks) + resting
-    return bool(version.good) and up >= service.desired_tasks
+    return version.may_be_followed and up >= service.desired_tasks
 
 
 def former_value(
@@ -106,8 +107,8 @@ def former_value(
 
 def _repeats_the_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> bool:
     """Return whether a version has the value that services had before it."""
-    # After `vault kv rollback` the preceding version is the bad one, which was never good.
-    replaced = next((v for v in versions if v.good and v.identity != complete.identity), None)
+    # After `vault kv rollback` the preceding version is the bad one, which was never proved.
+    replaced = next((v for v in versions if v.has_served and v.identity != complete.identity), None)
     if replaced and replaced.id in ids_with_same_value(complete, versions):
         return True
     if replaced and not replaced.identity.by_hand:
@@ -129,14 +130,16 @@ def _had_a_generation_before(version: SecretVersion) -> bool:
 def replaced_number(
     complete: SecretVersion | None, versions: Sequence[SecretVersion]
 ) -> int | None:
-    """Return the number of the last good version with another value than the complete one.
+    """Return the number of the last proved version with another value than the complete one.
 
     None if there is none, or if its number is of another path, or of the same before a deletion.
     """
     if complete is None:
         return None
     same = ids_with_same_value(complete, versions)
-    replaced = next((v for v in versions if v.good and v.id not in same), None)
+    replaced = next((v for v in versions if v.has_served and v.id not in same), None)
+    if replaced is None and complete.replaces:
+        return complete.replaces[0].number or None  # it was pruned before the versions in between
     if replaced is None or replaced.identity.by_hand:
         return None
     return replaced.as_replaced_by(complete.identity).number

@@ -14,9 +14,10 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.jobs import count_before_scaling
 from bridge.decide.rollout.situations.own_outage import was_up_at, was_up_mark
+from bridge.decide.services.guess import known_uptime
 from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
-from bridge.decide.services.workers import known_uptime, longest_run, usual_run
+from bridge.decide.services.workers import longest_run, usual_run
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.jobs import check_kind
 from bridge.decide.status.advice import next_steps
 from bridge.errors import Exit
 from bridge.model.advice.words import in_words
@@ -15,69 +14,16 @@ from bridge.model.configuration.desired import (
     Mapping,
     Retain,
     ServiceKind,
-    ServiceRule,
 )
-from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.unconfirmed import Unconfirmed
 from bridge.model.swarm.service import LATELY
-from bridge.model.swarm.service_kinds import with_kinds
 from bridge.operate.requests import Operator
 from bridge.report.status.guesses import guess_lines
-from bridge.report.vault_status.documents import SECRETS
-from tests.model.harness.status import Status
 from tests.model.models.leased_model import at_rest
 from tests.support.fakes.cluster import HASTY
-from tests.support.one_service import OneService
-
-
-class Exiting(OneService):
-    """``api`` has stayed up for eleven minutes, and then begins to exit with 0."""
-
-    def __init__(self, *, guesses_workers=False, **settings):
-        self.events = []
-        super().__init__(guesses_workers=guesses_workers, bake=10.0, **settings)
-
-    def begins_to_exit(self, run=7, exits=3):
-        self.clock.now += 660
-        self.swarm.workers["api"] = run
-        for _ in range((exits - 1) * (run + 7) + 2):
-            self.tick()
-        self.restart()
-        self.events.clear()
-        self.sent.clear()
-        return self
-
-    def an_action_has_ended(self, outcome):
-        super().an_action_has_ended(outcome)
-        if isinstance(outcome.action, Annotate):
-            self.events.append(outcome.action.transition)
-
-    def rotate(self, value, name="db"):
-        self.vault.write(name, value)
-        self.until(lambda: value in self.spec, 60)
-        self.until(lambda: self.version(self.vault.current(name), name).good, 150)
-        self.seconds_pass(3)
-
-    def declare(self, kind):
-        self.configure_rollout(services=(ServiceRule("api", kind),))
-
-    def look(self):
-        return with_kinds(super().look(), self.desired.rollout)
-
-    def document(self, name="db"):
-        return Status(self.desired, self.former, self.plan).documents[SECRETS + name]
-
-    def assert_unconfirmed(self):
-        document = self.document()
-        assert (document.complete, document.former, document.unused) == (None, "in use", ())
-        assert not {Event.GOOD, Event.UNUSED} & set(self.events)
-
-    def check(self):
-        view = self.look()
-        findings = check_kind(view.service_by_name["api"], view, self.desired.rollout)
-        return " ".join(finding.message for finding in findings)
+from tests.unit.decide.rollout.exit_scenes import Exiting
 
 
 @pytest.mark.parametrize(
@@ -94,8 +40,12 @@ def test_a_typo_is_not_confirmed_and_its_correction_is(run, exits, rotated_befor
 
     bench.swarm.workers.clear()
     bench.rotate("right")
-    assert bench.document().former == "unused"
-    assert [value for _, value in bench.sent] == ["typo", "right"]
+    bench.assert_unconfirmed()  # a new version does not settle the kind
+    bench.clock.now += LATELY
+    bench.until(lambda: bench.document().former == "unused", 10)
+    # After a single exit it is a server, and so is rolled back until it exits on v1 too.
+    tries = ["typo", "db1", "typo"] if exits == 1 else ["typo"]
+    assert [value for _, value in bench.sent] == [*tries, "right"]
 
 
 def test_each_version_arrives_and_the_advised_line_confirms_the_last():

@@ -9,6 +9,7 @@ import pytest
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Task
+from bridge.model.text.times import timestamp
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -31,8 +32,11 @@ def test_crash_loop_is_reported_even_while_the_tasks_run() -> None:
     (condition,) = plan.conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
     assert condition.message == ("api: its tasks fail again and again; the latest reported: exit 4")
-    assert plan.wake_at == NOW + 510
+    assert plan.wake_at == NOW + 30
     assert not plan.chains
+    steady = plan_of(desired_of("api"), world, now=NOW + 30)
+    assert f"count as failing until {timestamp(NOW + 510)}" in steady.conditions[0].message
+    assert steady.wake_at == NOW + 510
     later = plan_of(desired_of("api"), world, now=NOW + 510)
     assert later.conditions[0].reason == Reason.UP_TO_DATE
 

@@ -1,0 +1,100 @@
+"""The rule of ``guess_workers: false`` for a service without a ``kind``, health check or port.
+
+Such a service is a server, exactly as with ``kind: server``: an exit with 0 is a failure. It is *of
+unknown kind* only if one of these holds:
+
+1. A slot had two exits with 0 in a row on the former version, each within ten minutes of its start.
+2. Its restart delay is ten minutes or more, and a task has exited with 0.
+3. It was of unknown kind, and nothing has settled that. A new version does not.
+
+It may then be a worker, or a server whose password is refused. So its exits neither fail a version
+nor confirm one. Without that long delay, a task that stays up for ten minutes settles the matter.
+So does a ``kind``: see ``decide/rollout/confirmation.py``, which also writes the label that
+remembers the doubt.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from bridge.model.swarm.service import LATELY, Service
+from bridge.model.swarm.task_history import EXITS, Slot, TaskHistory
+from bridge.model.swarm.view import SwarmView
+
+
+def is_under_the_rule(service: Service) -> bool:
+    """Return whether neither the configuration nor the spec says what a service's exits mean."""
+    return service.declared is None and not (service.exits or service.serves)
+
+
+def unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:
+    """Return until when a service is of unknown kind, if its tasks stay up; 0 for a server.
+
+    Args:
+        is_leaving: Whether a rollout is about to make the present version the former one.
+    """
+    tasks = swarm.tasks_by_service.get(service.id, ())
+    has_exited = any(task.exited_with_0 for task in tasks)
+    was_unknown = _was_unknown(service, swarm)
+    if not (has_exited or was_unknown):
+        return 0.0
+    if service.restart_delay >= LATELY:
+        return inf
+
+    history = TaskHistory.of(service, tasks)
+    exited_at = max((_repeated_exit(slot, service) for slot in history.slots), default=0.0)
+    if not (was_unknown or (exited_at and _is_on_former_version(service, swarm, is_leaving))):
+        return 0.0
+
+    running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
+    up_since = min((task.seen for task in running), default=inf)
+    # An old task on its open connections says nothing about a neighbour that keeps exiting.
+    return max(up_since, exited_at) + LATELY
+
+
+def _repeated_exit(slot: Slot, service: Service) -> float:
+    """Return when a slot last had its second quick exit in a row on the present secrets.
+
+    The result is 0 if it had none, or if a task has lasted for ten minutes since.
+    """
+    runs = {run.task.id: run.seconds for run in slot.runs(service.restart_delay)}
+    exited_at, in_a_row = 0.0, 0
+    for position, task in enumerate(slot.tasks):
+        successors = slot.tasks[position + 1 :]
+        ended_at = successors[0].created if successors else task.seen
+        life = runs.get(task.id, ended_at - task.created - service.restart_delay)
+        if life >= LATELY:
+            exited_at, in_a_row = 0.0, 0
+        elif task.id in runs and service.secret_ids <= task.secret_ids:
+            in_a_row += 1
+            if in_a_row > 1:
+                exited_at = task.seen
+        elif slot.outcomes[position] in EXITS:
+            in_a_row = 0
+    return exited_at
+
+
+def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
+    """Return whether exits on the present secrets show the service's habit, and not a typo."""
+    for version in filter(None, map(swarm.mirror_by_id.get, service.secret_ids)):
+        if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
+            return False
+    record = swarm.latest_record(service)
+    was_rolled_as_a_server = record is not None and not record.run
+    return is_leaving or not was_rolled_as_a_server
+
+
+def _was_unknown(service: Service, swarm: SwarmView) -> bool:
+    """Return whether labels remember a doubt, since deploys and scaling erase the task history."""
+    record = swarm.latest_record(service)
+    if record and record.run and not record.is_closed:
+        return True  # it was of unknown kind when this rollout began
+    for in_spec in filter(None, map(swarm.mirror_by_id.get, service.secret_ids)):
+        versions = swarm.mirrors_of(in_spec.instance, in_spec.secret)
+        for version in (older for older in versions if older.order <= in_spec.order):
+            if version.is_unconfirmed_by(service.name):
+                return True
+            own = version.records.get(service.id)
+            if version.may_be_followed or (own and own.is_closed and not own.skipped):
+                break  # a doubt would have been labelled on this version by now
+    return False

@@ -1,0 +1,148 @@
+"""Whole days of a service without a ``kind``, health check or port."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.versions.commands import former_of
+from bridge.errors import Exit
+from bridge.model.configuration.desired import FileFields, Mapping, ServiceKind
+from bridge.model.reasons import Reason
+from bridge.model.reporting.events import Event
+from bridge.model.swarm.service import LATELY
+from tests.support.fakes.cluster import HASTY
+from tests.support.one_service import NANO
+from tests.unit.decide.rollout.exit_scenes import Exiting
+
+DAY = 86400
+
+
+class Day(Exiting):
+    def delay_restarts(self, seconds):
+        delay = {"Delay": seconds * NANO}
+        self.swarm.edit(self.api, lambda spec: spec["TaskTemplate"]["RestartPolicy"].update(delay))
+        self.seconds_pass(12)
+
+    def is_stopped_after(self, seconds):
+        self.clock.now += seconds
+        self.swarm.stop(self.running(self.api)[0]["ID"])
+        self.until(lambda: self.up, 30)
+        self.restart()
+        self.seconds_pass(2)
+
+    def scale(self, count):
+        self.swarm.edit(self.api, lambda spec: spec["Mode"]["Replicated"].update(Replicas=count))
+        self.seconds_pass(4)
+
+    def ten_minutes_pass(self):
+        self.clock.now += LATELY
+        self.seconds_pass(4)
+
+    def awaits_freed_value(self):
+        self.until(lambda: self.document().former == "unused", 80)
+        document = self.document()
+        return document.replaced, [value.version for value in document.freed]
+
+
+def with_an_unconfirmed_typo(**settings):
+    day = Day(**settings).begins_to_exit()
+    day.rotate("typo")
+    return day
+
+
+@pytest.mark.parametrize("guesses", [False, True])
+def test_a_server_that_was_stopped_once_has_an_ordinary_rotation(guesses):
+    day = Day(guesses_workers=guesses)
+    day.delay_restarts(10)
+    day.is_stopped_after(20 * DAY)
+    assert day.status()[0] == 0
+    day.rotate("right")
+    assert day.awaits_freed_value() == (1, [1])
+
+
+@pytest.mark.parametrize("life", [30, 660])
+def test_a_server_that_was_stopped_once_is_rolled_back_from_a_typo(life):
+    day = Day()
+    day.is_stopped_after(life)
+    day.vault.write("db", HASTY)
+    day.until(lambda: len(day.sent) == 2, 90)
+    assert (day.spec, day.status()[0]) == ("db1", Exit.ROLL_FAILED)
+
+
+def test_a_kind_confirms_nothing_at_0():
+    day = with_an_unconfirmed_typo()
+    day.scale(0)
+    day.declare(ServiceKind.SERVER)
+    day.ten_minutes_pass()
+    day.assert_unconfirmed()
+    assert "scaled to 0" in day.status()[1].message
+
+
+@pytest.mark.parametrize(
+    ("kind", "too_short"), [(ServiceKind.SERVER, 20), (ServiceKind.WORKER, 70)]
+)
+def test_a_first_run_confirms_nothing_until_it_has_worked_as_its_kind(kind, too_short):
+    day = Day().begins_to_exit()
+    day.swarm.workers["api"] = 90
+    day.rotate("db2")
+    day.assert_unconfirmed()  # although it has outlasted the bake
+    assert day.status()[1].reason == Reason.KIND_UNKNOWN
+
+    day.scale(0)
+    day.declare(kind)
+    day.scale(1)
+    day.seconds_pass(too_short)
+    day.assert_unconfirmed()
+    assert day.awaits_freed_value() == (1, [1])
+
+
+def test_an_unconfirmed_version_is_not_named_as_the_former_value():
+    day = with_an_unconfirmed_typo()
+    day.rotate("corrected")
+    day.declare(ServiceKind.WORKER)
+    assert day.awaits_freed_value() == (1, [1])
+
+
+def test_a_return_to_the_proved_value_frees_none():
+    day = with_an_unconfirmed_typo()
+    day.rotate("db1")
+    day.declare(ServiceKind.WORKER)
+    day.until(lambda: day.document().complete, 30)
+    assert (day.document().former, day.document().freed) == ("unchanged", ())
+
+
+def test_the_default_rollback_skips_what_was_never_proved():
+    day = with_an_unconfirmed_typo()
+    day.rotate("another typo")
+    assert former_of(day.look().mirrors_of("default", "db")) == day.version(1)
+
+
+def test_a_removed_service_confirms_nothing_and_a_new_version_ends_that():
+    day = Day()
+    day.swarm.deploy("web", 1, "pause")
+    (db,) = day.desired.secrets
+    web = Mapping("web", (FileFields("db"),))
+    day.desired = replace(day.desired, secrets=(replace(db, services=(web,)),))
+    day.cycles_come_to_rest()
+    day.begins_to_exit().rotate("typo")
+    day.swarm.remove_service(day.api)
+    day.ten_minutes_pass()
+    day.assert_unconfirmed()
+    code, condition = day.status()
+    assert (code, condition.reason) == (Exit.HELD, Reason.KIND_UNKNOWN)
+    assert "removed" in condition.message
+
+    day.vault.write("db", "right")
+    day.restart()
+    assert day.awaits_freed_value() == (1, [1])
+    assert day.events.count(Event.GOOD) == 1
+
+
+def test_a_long_proof_says_why():
+    day = Day(kind=ServiceKind.WORKER)
+    day.delay_restarts(10)
+    day.is_stopped_after(3600)
+    day.vault.write("db", "db2")
+    day.until(lambda: "outlasts rollout.timeout" in day.status()[1].message, 90)
