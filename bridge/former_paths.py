@@ -1,11 +1,11 @@
 """Keeps the import paths and class names of earlier releases working.
 
-Nothing is loaded until a former path is imported. The bridge's own code uses none of them.
+Nothing is loaded until a former path or name is imported. The bridge's own code uses none of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
@@ -343,6 +343,11 @@ RETIRED = {
     },
 }
 """Maps a current module to the released names that have left it, each with its present module."""
+
+
+def retired_names(module: str) -> Callable[[str], object]:
+    """Return the ``__getattr__`` for a module in ``RETIRED``, which imports a name on first use."""
+    return partial(_retired, module.removeprefix("bridge."))
 
 
 def _retired(path: str, name: str) -> object:

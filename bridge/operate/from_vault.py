@@ -14,6 +14,7 @@ from bridge.decide.commands.vault_requests import (
     understand,
 )
 from bridge.decide.inputs.inferred import without_vault
+from bridge.former_paths import retired_names
 from bridge.model.advice.spelling import Spelling
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.requests import Approval
@@ -139,3 +140,6 @@ class VaultOperator(Operator):
 
     def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         self.changes = LabelChanges(put, drop or [])
+
+
+__getattr__ = retired_names(__name__)

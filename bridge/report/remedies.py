@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from importlib import import_module
 
+from bridge.former_paths import retired_names
 from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
@@ -34,3 +35,6 @@ def remedy(
         configured=frozenset(configured),
     )
     return next_step(condition, service=service)
+
+
+__getattr__ = retired_names(__name__)

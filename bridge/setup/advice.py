@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
+from bridge.former_paths import retired_names
 from bridge.keys.durations import duration_text
 from bridge.model.swarm.spec import parallelism_of
 
@@ -247,3 +248,6 @@ def _health_advice(container: Json, image: Json | None, start_first: bool) -> It
     if not start_first:
         consequence = "the next task is stopped as soon as a new process has started, ready or not"
     yield f"it has no health check{where}, so {consequence}. Give it a `healthcheck`"
+
+
+__getattr__ = retired_names(__name__)

@@ -37,6 +37,7 @@ from bridge.decide.services.retired import (
 )
 from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
 from bridge.decide.versions.target import Target
+from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
@@ -304,3 +305,6 @@ def _stale_text(case: _Case, deploy: StaleDeploy) -> str:
         return text
     repair = "will put" if case.binding.files.adds else "has put"
     return f"{text}, and the bridge {repair} the file back{_WHY_PUT_BACK[who_asks(case.binding)]}"
+
+
+__getattr__ = retired_names(__name__)

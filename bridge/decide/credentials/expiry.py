@@ -14,6 +14,7 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import ENTRY_REMOVED, NO_SUCCESSOR, Deadline
 from bridge.decide.credentials.stage import Stage
 from bridge.decide.decision import Decision, total
+from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.cycle.findings import StatusFinding
@@ -232,3 +233,6 @@ def alarm_finding(
     is_guess = first_expiry(deadlines, context) is None and not has_lost_credential(deadlines)
     rank = Rank.MAY_EXPIRE if is_guess and is_only_outage else Rank.EXPIRES_IN_OUTAGE
     return alarm.as_finding(rank, State.HELD)
+
+
+__getattr__ = retired_names(__name__)

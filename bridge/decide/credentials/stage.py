@@ -21,6 +21,7 @@ from enum import StrEnum
 from bridge.decide.context import Context
 from bridge.decide.credentials.remembered import remembered_expiry
 from bridge.decide.decision import NOTHING, Decision
+from bridge.former_paths import retired_names
 from bridge.model.cycle.actions import Tend, TendGeneration, action_key, mint_key
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
@@ -412,3 +413,6 @@ def tending(
         even_used=even_used,
         at=at,
     )
+
+
+__getattr__ = retired_names(__name__)

@@ -20,6 +20,7 @@ from dataclasses import dataclass
 
 from bridge.decide.services.hung import PATIENCE
 from bridge.decide.services.observed import Observed
+from bridge.former_paths import retired_names
 from bridge.model.advice.step import (
     Setting,
     Shell,
@@ -193,3 +194,6 @@ def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
     if any(task.ended_by_itself for task in relevant if task.secret_ids == latest.secret_ids):
         return ""
     return latest.error
+
+
+__getattr__ = retired_names(__name__)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
+from bridge.former_paths import retired_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.text.engine_phrases import in_plain_words
@@ -17,3 +18,6 @@ def with_plain_message(reported: _Reported) -> _Reported:
     if not reported.message:
         return reported
     return replace(reported, message=in_plain_words(reported.message))
+
+
+__getattr__ = retired_names(__name__)

@@ -14,6 +14,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.versions.refused_adoptions import ends_an_adoption
+from bridge.former_paths import retired_names
 from bridge.model.advice.step import Step
 from bridge.model.cycle.actions import Chain, TendGeneration, action_key, concerns
 from bridge.model.cycle.conditions import Hold
@@ -129,3 +130,6 @@ def obstructing_refusal(name: str, swarm: SwarmView) -> Refusal | None:
     """Return the stored refusal that holds up a secret's next version; a revocation's does not."""
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
+
+
+__getattr__ = retired_names(__name__)

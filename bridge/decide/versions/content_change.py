@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bridge.decide.versions.target import Target
+from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import DesiredSecret, Format
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -53,3 +54,6 @@ def cannot_resync(secret: DesiredSecret) -> str:
     if not why:
         return ""
     return f"{why}: `vault-bridge rotate {secret.name}` makes another one as it is configured now"
+
+
+__getattr__ = retired_names(__name__)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from bridge.former_paths import retired_names
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import ASKED, PREFIX, REQUESTED, read_by_name
 from bridge.model.versions.source import BY_HAND, Identity
@@ -428,3 +429,6 @@ class Adopted:
         """
         secret_id, version, created, *same = raw
         return cls(str(secret_id), int(version), str(created), *map(str, same))
+
+
+__getattr__ = retired_names(__name__)

@@ -28,6 +28,7 @@ from bridge.decide.services.unstarted import (
     Hindrance,
     block_reason,
 )
+from bridge.former_paths import retired_names
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
@@ -321,3 +322,6 @@ def _was_proved_without(rollout: ServiceRollout, change: SecretChange) -> bool:
     target = rollout.bindings[change.secret].target
     baseline = (v for v in target.mirrors if v.id in record.before_ids and v.order < version.order)
     return any(v.good and not v.quarantined and not target.why_withheld(v) for v in baseline)
+
+
+__getattr__ = retired_names(__name__)
