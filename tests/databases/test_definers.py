@@ -90,7 +90,7 @@ def test_a_routine_hides_no_session_and_exposes_none(shop, issue, performance_sc
 
 
 @both
-def test_leaving_names_the_objects_that_fail_in_a_copy_and_both_cures_work(shop, issue):
+def test_leaving_names_the_objects_that_fail_in_a_copy_and_the_cure_works(shop, issue):
     shop.script("setup")
     login, revoke = issue()
     shop.migrate(login, 1)
@@ -100,13 +100,6 @@ def test_leaving_names_the_objects_that_fail_in_a_copy_and_both_cures_work(shop,
     shop.dump()
     shop.sh("mv dump dump.sql")
 
-    shop.migrate(static, 2)
-    with shop.connect(static) as connection:
-        run(connection, "drop function total", "create function total() returns int return 1")
-    shop.serve(static)
-    after_the_cure = shop.script("leave", "--remove-access")
-    shop.dump()
-
     shop.close()
     shop.start_empty(shop.folder / "second")
     static = shop.add_user(static[0], f"all on `{DATABASE}`.*")
@@ -115,11 +108,9 @@ def test_leaving_names_the_objects_that_fail_in_a_copy_and_both_cures_work(shop,
         shop.serve(static)
     named = re.findall(r"(?m)^  the (\w+ \w+) runs as", output)
     assert named == ["routine total", "trigger recorded", "view offers"]
-    assert "WARNING" not in after_the_cure
     shop.sh(re.search(".* dump.sql > copy.sql", output)[0])
-    for dump in ("copy.sql", "dump"):
-        shop.sh(f"{shop.client} {DATABASE} < {dump}")
-        shop.serve(static)
+    shop.sh(f"{shop.client} {DATABASE} < copy.sql")
+    shop.serve(static)
 
 
 @both

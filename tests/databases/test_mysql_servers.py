@@ -139,8 +139,9 @@ def test_the_printed_backup_account_dumps_everything(shop):
     output = shop.script("setup", "--dry-run").replace("<a password in quotes>", "'first'")
     shop.execute(*re.search(r"(CREATE USER \S+_backup.*);", output)[1].split(";"))
     shop.execute(f"alter user '{DATABASE}_backup' identified by '{shop.password}'")
-    options = f"--user={DATABASE}_backup --no-tablespaces --routines --events"
-    shop.sh(f"{shop.dump_client} {options} {DATABASE} > dump")
+    dump = f"{shop.dump_client.removesuffix(' --set-gtid-purged=off')} --user={DATABASE}_backup"
+    shop.sh(f"{dump} --single-transaction --no-tablespaces {DATABASE} > dump")
+    shop.sh(f"{dump} {re.search('dump with (.*) and this account', output)[1]} {DATABASE} > dump")
     shop.execute(f"drop database `{DATABASE}`", f"create database `{DATABASE}`")
     shop.sh(f"{shop.client} {DATABASE} < dump")
     shop.serve(shop.first_login)
@@ -242,8 +243,7 @@ def test_an_application_that_logs_in_as_root(shop, issue, release):
     assert is_listed == (shop.kind == "mysql")
     if is_listed:
         assert not shop.allowed(login, ["drop view of_root"])
-        shop.execute(f"drop view `{DATABASE}`.of_root")
-    assert shop.allowed(login, [view])
+    assert shop.allowed(("root", shop.password) if is_listed else login, [view])
     revoke()
     assert not shop.accepts(login)
 

@@ -2,7 +2,8 @@
 rotation="SET SESSION slow_query_log = 0; SET PASSWORD = PASSWORD('{{password}}')"
 lasting_password='PASSWORD EXPIRE NEVER'
 right_to_kill='CONNECTION ADMIN'
-right_to_dump_routines='SELECT ON mysql.proc'
+rights_to_dump='SELECT ON mysql.proc'
+dump_options='--single-transaction --routines --events --no-tablespaces'
 time_limit=max_statement_time
 backup_password='<a password in quotes>'
 account_table=mysql.global_priv

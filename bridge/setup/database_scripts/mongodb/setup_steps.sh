@@ -167,6 +167,7 @@ outdated_fields() { echo creation_statements; }  # only its copy of the role's d
 with_connection_fields() { "$@"; }
 prepare_repair() { :; }  # restored users take effect at once
 note_rights() { :; }  # the creation statement has them
+warn_of_restore() { :; }  # a dump of collections names no account
 list_session_warnings() { :; }  # a session has no role that a pool could reset
 login_advice() { :; }  # the server has no rules beside those of a user
 dsn_note() { :; }  # drivers agree on the parameters

@@ -54,7 +54,7 @@ DROP PROCEDURE IF EXISTS on_each_host//
 CREATE PROCEDURE on_each_host(verb TINYBLOB, login VARBINARY(128), ending TINYBLOB) SQL SECURITY INVOKER
 BEGIN
   DECLARE EXIT HANDLER FOR 4006 RESIGNAL SET MESSAGE_TEXT =
-    'a restore has lost this user, but it defines an object: run the setup script, or define that object anew';
+    'a restore has lost this user, but it defines an object: run the setup script';
   CALL require_primary();
   SET SESSION group_concat_max_len = 1048576;
   SELECT CONVERT(CONCAT(verb, ' ', GROUP_CONCAT(QUOTE(login), '@', QUOTE(Host)), ' ', ending) USING utf8mb4)

@@ -16,6 +16,9 @@ sql() {
 }
 ask() { printf '%s\n' "$@" | sql; }
 
+# For objects.sql. The file homes lists the application's databases, each in hexadecimal and then by name.
+sql_with_homes() { { echo "SET @homes = '$(cut -f1 "$work/homes" | paste -sd, -)';"; cat; } | sql; }
+
 # Every statement of the setup that writes goes through here.
 change() {
   if [ -n "$dry_run" ]; then sed '/^ *--/d; /^$/d'; else sql; fi

@@ -1,7 +1,9 @@
 rotation="ALTER USER '{{username}}'@'%' IDENTIFIED BY '{{password}}'"
 lasting_password='PASSWORD EXPIRE NEVER PASSWORD REQUIRE CURRENT OPTIONAL'
 right_to_kill=CONNECTION_ADMIN
-right_to_dump_routines='SHOW_ROUTINE ON *.*'
+rights_to_dump='SHOW_ROUTINE ON *.*,FLUSH_TABLES ON *.*'
+# With GTIDs and without the last option, mysqldump needs FLUSH_TABLES, and its dump cannot be loaded twice.
+dump_options='--single-transaction --routines --events --no-tablespaces --set-gtid-purged=OFF'
 time_limit=max_execution_time
 backup_password='RANDOM PASSWORD'
 account_table=mysql.user

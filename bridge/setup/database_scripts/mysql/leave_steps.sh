@@ -28,24 +28,37 @@ drop_admin() {
 STATEMENTS
 }
 
-# A dump of the database has its views and triggers, but not the accounts that they run as.
+# The application's databases. The role is gone by now, but @static@ has its rights.
+find_homes() {
+  sql >"$work/homes" <<'STATEMENTS'
+SELECT DISTINCT HEX(home), home FROM (SELECT CAST(SCHEMA_NAME AS BINARY) AS home FROM information_schema.SCHEMATA) AS homes, (
+  SELECT User, CAST(Db AS BINARY) AS target, TRUE AS is_pattern FROM mysql.db
+  UNION SELECT User, CAST(Db AS BINARY), FALSE FROM mysql.tables_priv
+  UNION SELECT User, CAST(Db AS BINARY), FALSE FROM mysql.procs_priv
+) AS grants WHERE home = '@database@' OR User IN ('@static@', '@user@') AND (home = target OR is_pattern AND home LIKE target);
+STATEMENTS
+}
+
+# A dump of a database has its views and triggers, but not the accounts that they run as.
+# No statement changes only a definer. Creating an object again can fail after its DROP, and ends the
+# grants on a routine, so the advice leaves this server as it is.
 warn_of_definers() {
-  sql >"$work/defined" <<'STATEMENTS'
+  find_homes
+  sql_with_homes >"$work/defined" <<'STATEMENTS'
 SELECT CONCAT('  the ', object, ' runs as ', account) FROM (
-@include definers.sql@
-) AS definers WHERE home = '@database@' AND account NOT LIKE 'root@%' AND SUBSTRING_INDEX(account, '@', 1) <> '@static@'
+@include objects.sql@
+) AS objects WHERE account NOT LIKE 'root@%' AND SUBSTRING_INDEX(account, '@', 1) <> '@static@'
   AND (account LIKE 'v-%' OR SUBSTRING_INDEX(account, '@', 1) = '@user@') ORDER BY 1;
 STATEMENTS
   [ -s "$work/defined" ] || return 0
   definers=$(sed 's/.* runs as //; s/@[^@]*$//; s/[^-A-Za-z0-9_]/./g' "$work/defined" | sort -u | paste -sd'|' -)
   cat <<TEXT
 
-WARNING: these objects still run as former users. They work here as long as you keep those accounts.
-A dump of @database@ lacks the accounts, so on a new server the objects fail with error 1449.
+WARNING: these objects still run as former users. On this server they work: keep the objects and those accounts as they are.
 $(cat "$work/defined")
-To cure that, stop writes, log in as @static@, drop each object, and create it again without DEFINER.
-Then run this script with --remove-access again, which lists the objects that are left.
-Until then, create @static@ on the new server, with the same host and rights, and load this copy of the dump:
+A dump of their databases lacks the accounts, so on a new server the objects fail with error 1449.
+Add this to your steps for a restore. On the new server, create @static@ with the same hosts and rights,
+and load this copy of the dump as an administrator:
   LC_ALL=C sed -E '/^(\/\*!|CREATE )/s/DEFINER=\`($definers)\`/DEFINER=\`@static@\`/' dump.sql > copy.sql
 If your migrations have a user of their own, take that one in place of @static@.
 TEXT

@@ -30,6 +30,10 @@ cat >"$work/grantor.awk" <<'AWK'
 @include rights/grantor.awk@
 AWK
 
+cat >"$work/homes.awk" <<'AWK'
+@include rights/homes.awk@
+AWK
+
 cat >"$work/describe.awk" <<'AWK'
 @include rights/describe.awk@
 AWK

@@ -29,8 +29,12 @@ root_rotation="CALL \`@tools@\`.require_primary(); $rotation"
 # --- the checks ---
 
 check_database() {
-  copy_anew="to copy the rights of @user@ anew, run: vault write $mount/roles/$name creation_statements=''"
-  copy_anew="$copy_anew and then this script, since Vault issues no user in between. Afterwards: vault-bridge rotate @secret@ --wait=ended"
+  # The role may hold the only copy of its rights, and Vault issues no user while it is empty.
+  copy_anew="to copy the rights of @user@ anew, run this, which puts the role back if the script fails:"
+  copy_anew="$copy_anew role=\$(vault read -format=json -field=data $mount/roles/$name) &&"
+  copy_anew="$copy_anew vault write $mount/roles/$name creation_statements='' &&"
+  copy_anew="$copy_anew { sh '$0' || printf %s \"\$role\" | vault write $mount/roles/$name -; }"
+  copy_anew="$copy_anew # afterwards: vault-bridge rotate @secret@ --wait=ended"
   tools=$(ask "USE \`@database@\`; SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '@tools@'")
   if printf %s "$tools" | grep -qvxE 'retired|definers|sessions|issued|seen_rights'; then
     refuse "The database @tools@ belongs to somebody else: choose another --name."
@@ -58,6 +62,7 @@ check_database() {
   fi
   plan_creation
   plan_revocation
+  find_homes
   find_lost_definers
 
   password_policy=''
@@ -90,8 +95,14 @@ check_login_method() {
 
 can_define() { [ -n "$(where of_creation 'right ~ /^(CREATE VIEW|CREATE ROUTINE|TRIGGER|EVENT)$/')" ]; }
 
+# The application's databases are those in which @user@ has rights. After a restore, only the role may show them.
+find_homes() {
+  ask 'SELECT HEX(SCHEMA_NAME), SCHEMA_NAME FROM information_schema.SCHEMATA ORDER BY 2' >"$work/databases"
+  apply homes of_user of_creation databases >"$work/homes"
+}
+
 find_lost_definers() {
-  sql >"$work/missing" <<'STATEMENTS'
+  sql_with_homes >"$work/missing" <<'STATEMENTS'
 @include lost_definers.sql@
 STATEMENTS
   if can_define; then cat "$work/missing"; else sed '/^v-/d' "$work/missing"; fi >"$work/lost_definers"
@@ -261,6 +272,7 @@ why_no_login() {
   fi
 }
 login_advice() { why_no_login; }
+warn_of_restore() { :; }  # a dump that stops at a missing definer says so itself
 list_session_warnings() { :; }  # a pool that resets a session leaves its rights
 
 dynamic_users() {
@@ -301,7 +313,7 @@ list_stays() {
     echo "ALTER VIEW in a migration, which fails on each view that an earlier user has defined" \
       "=> write CREATE OR REPLACE VIEW, and name no DEFINER"
   fi
-  sql <<'STATEMENTS'
+  sql_with_homes <<'STATEMENTS'
 @include stays.sql@
 STATEMENTS
 }
@@ -324,11 +336,18 @@ list_warnings() {
     echo "with a binary log, only an administrator can create triggers and functions" \
       "=> if migrations do that, set log_bin_trust_function_creators"
   fi
-  printf '%s %s %s %s\n' \
-    "Vault's users are not fit for backups: mysqldump --routines can fail, and loading a dump can stop after it has dropped a view" \
-    "=> load dumps as an administrator, and dump with --no-tablespaces and this account: CREATE USER '${name}_backup' IDENTIFIED BY $backup_password;" \
-    "GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, EXECUTE, LOCK TABLES ON $whole_database TO '${name}_backup';" \
-    "GRANT $right_to_dump_routines TO '${name}_backup';"
+  advise_on_backups
+}
+
+advise_on_backups() {
+  printf '%s ' "Vault's users are not fit for backups: mysqldump --routines can fail, and loading a dump can stop after it has dropped a view" \
+    "=> load dumps as an administrator, and dump with $dump_options and this account:" \
+    "CREATE USER '${name}_backup' IDENTIFIED BY $backup_password;"
+  cut -f3 "$work/homes" | while read -r target; do
+    printf '%s ' "GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, EXECUTE, LOCK TABLES ON $target TO '${name}_backup';"
+  done
+  # One statement for each right, since a managed server may refuse one of them.
+  echo "$rights_to_dump" | tr , '\n' | sed "s/.*/GRANT & TO '${name}_backup';/" | paste -sd' ' -
 }
 
 dsn_note() {

@@ -1,17 +1,17 @@
 -- Lists what Vault's users do not get, as "what => remedy".
 SELECT CONCAT('the ', object, ', which ', IF(is_missing, 'fails without', 'goes on running as'), ' the account that defined it, ', account, ' => ',
   IF(is_missing,
-    'run the script of the role that had this account, or define the object anew, or create the account with its rights',
+    'run the script of the role that had this account, or create the account with its rights',
     'never drop that account or its rights; once nobody logs in with it, ACCOUNT LOCK is safe'))
-FROM (SELECT definers.*, account NOT IN (SELECT CAST(CONCAT(User, '@', Host) AS BINARY) FROM mysql.user) AS is_missing FROM (
-@include definers.sql@
-) AS definers) AS objects WHERE home = '@database@' AND (is_missing OR account NOT LIKE 'v-%') ORDER BY 1;
+FROM (SELECT objects.*, account NOT IN (SELECT CAST(CONCAT(User, '@', Host) AS BINARY) FROM mysql.user) AS is_missing FROM (
+@include objects.sql@
+) AS objects) AS judged WHERE is_missing OR account NOT LIKE 'v-%' ORDER BY 1;
 
 SELECT CONCAT('the right to drop or replace the ', object, ', which needs SYSTEM_USER, since ', account, ' has defined it',
-  ' => before a migration changes it, drop it as an administrator, and create it again as one of Vault''s users')
+  ' => run a migration that changes it as an administrator')
 FROM (
-@include definers.sql@
-) AS definers WHERE home = '@database@' AND account IN (
+@include objects.sql@
+) AS objects WHERE is_at_home AND account IN (
   SELECT CAST(REPLACE(GRANTEE, '''', '') AS BINARY) FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = 'SYSTEM_USER')
 ORDER BY 1;
 
