@@ -378,7 +378,7 @@ $(dsn_note)
 Next:
   vault-bridge policy --commands | sh
   vault-bridge deploy
-  vault-bridge sync
+  vault-bridge sync @secret@
 Name @secret@ in the application's stack file, and deploy that. Then rotate, as you also must after each restore:
   vault-bridge rotate @secret@ --wait=ended
 TEXT
@@ -426,6 +426,7 @@ main() {
     print_list "With this setup:" list_changes
     print_list "Rights and objects that would not pass to Vault's users:" list_stays
     report_on_the_server
+    warn_of_restore
     echo
     test_address
     echo "Not tested: the logins of @admin@ and of Vault's users, their rights, and a revocation."
@@ -444,6 +445,7 @@ main() {
   report_on_the_server
   report_users_without_lease
   print_next_steps
+  warn_of_restore  # last, since it changes those steps
 }
 
 main "$@" </dev/null

@@ -1,8 +1,6 @@
 -- Creates the group of Vault's users, and Vault's own account.
 BEGIN;
-SELECT format('CREATE ROLE %I', :'group') WHERE :owner = 0 \gexec
-SELECT format('COMMENT ON ROLE %I IS %L', :'group', :'label') WHERE :owner = 0 AND :present <> 0 \gexec
-SELECT format('GRANT %I TO CURRENT_USER', :'group') WHERE NOT :'as_superuser' AND NOT pg_has_role(:owner, 'USAGE') \gexec
+@include group.sql@
 
 -- A master that is no superuser must be a member of the owner whose objects it moves.
 :survey SELECT format('GRANT %s TO CURRENT_USER', :old::regrole)

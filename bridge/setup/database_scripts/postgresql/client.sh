@@ -4,7 +4,8 @@ sql_in() {
   client --no-psqlrc --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 --set VERBOSITY=terse \
     "--dbname=$1"
 }
-sql() { { echo 'SET client_min_messages = warning;'; cat; } | sql_in '@database@'; }
+client_database='@database@'
+sql() { { echo 'SET client_min_messages = warning;'; cat; } | sql_in "$client_database"; }
 find_user() { echo "SELECT rolname FROM pg_roles WHERE rolname = '$1'" | sql; }
 
 # \password sends only a hash, so the server's log never has the password. An MD5 hash would log in.
@@ -30,5 +31,5 @@ with_present_creation() {  # with_present_creation COMMAND...
 
 is_our_connection() { [ "$present_admin" = '@admin@' ] && contains "$present_url?" '/@database@?'; }
 # The manual of release 0.4.0 wrote the name without quotes.
-is_owners_role() { contains "$creation" 'IN ROLE "@owner@";' || contains "$creation" 'IN ROLE @owner@;'; }
-is_our_role() { is_owners_role || contains "$creation" 'IN ROLE "@name@_users";'; }
+is_owners_role() { contains "$1" 'IN ROLE "@owner@";' || contains "$1" 'IN ROLE @owner@;'; }
+is_our_role() { is_owners_role "$creation" || contains "$creation" 'IN ROLE "@name@_users";'; }

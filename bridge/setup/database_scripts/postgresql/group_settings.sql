@@ -1,10 +1,10 @@
 -- The group keeps the present user's settings, so that they outlast that user. They have no effect
 -- on the group itself. Here {{group}} stands for the source, and {{name}} for the target.
 SELECT ARRAY(SELECT key FROM :settings WHERE setrole = nullif(:owner, 0)) AS own_keys,
-  ARRAY(SELECT key FROM :settings WHERE setrole = :present AND :'copies') AS copied_keys,
+  ARRAY(SELECT key FROM :settings WHERE setrole = :present AND :'copies_role') AS copied_keys,
   coalesce((SELECT rolconnlimit FROM pg_roles WHERE oid = :owner), -1) AS own_limit,
   EXISTS (SELECT FROM pg_roles WHERE oid = :present AND rolconnlimit > 0) AS has_limit \gset
-\if :copies
+\if :copies_role
 BEGIN;
 SELECT format('ALTER ROLE %I RESET %I', :'group', key) FROM :settings WHERE setrole IN (:present, nullif(:owner, 0))
 GROUP BY key HAVING count(DISTINCT value) > 1 AND NOT (:'adds_no_limit' AND key ~ :'limiting_key') \gexec

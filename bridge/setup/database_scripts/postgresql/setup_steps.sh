@@ -33,6 +33,15 @@ accounts_statements() {
 STATEMENTS
 }
 
+lost_group_statements() {
+  cat <<'STATEMENTS'
+BEGIN;
+@include group.sql@
+SELECT format('GRANT %I TO "@user@"', :'group') \gexec
+COMMIT;
+STATEMENTS
+}
+
 grants_statements() {
   cat <<'STATEMENTS'
 @include grants.sql@
@@ -117,6 +126,7 @@ is_set() { if [ -n "$1" ]; then echo true; else echo false; fi; }
 surveyed() {
   {
     printf "\\\\set %s '%s'\\n" is_repair "$is_repair" is_copy "$is_copy" has_role "$has_role" \
+      was_owner "$was_owner" has_lost_roles "$has_lost_roles" \
       way "$way" group "$group" acts_as "$acts_as" subject "$subject" admin_attributes "$admin_attributes"
     survey_statements
     "$@"
@@ -153,37 +163,66 @@ use_way() {
 }
 
 # After a move to another server, the former mount still has the role.
-owned_nothing_before() {
+former_creation() {
   for engine in $engines; do
     vault read -field=creation_statements "${engine}roles/$name" 2>/dev/null || true
-  done | grep -qF 'IN ROLE "@name@_users"'
+  done
+}
+
+way_of() {  # way_of CREATION_STATEMENTS
+  if is_owners_role "$1"; then
+    echo move
+  elif contains "$1" 'SET ROLE "@name@_users"'; then
+    echo copy
+  elif contains "$1" 'SET ROLE "@user@"'; then
+    echo act
+  fi
 }
 
 choose_way() {
-  if [ -z "$role_connection" ]; then
-    [ -z "$new_address" ] || owned_nothing_before || is_copy=true
-    way=$(surveyed way_statements)
-  elif is_owners_role; then
-    way=move
-  elif contains "$creation" 'SET ROLE "@name@_users"'; then
-    way=copy
-  elif contains "$creation" 'SET ROLE "@user@"'; then
-    way=act
-  else
-    refuse "$mount/roles/$name has the rights of another user than @user@." \
+  if [ -n "$role_connection" ]; then
+    way=$(way_of "$creation")
+    [ -n "$way" ] || refuse "$mount/roles/$name has the rights of another user than @user@." \
       "Give @user@ a role of its own: print the script with another --name."
+  else
+    if [ -n "$new_address" ]; then
+      former=$(former_creation)
+      contains "$former" 'IN ROLE "@name@_users"' || is_copy=true
+      [ "$(way_of "$former")" != move ] || was_owner=true
+    fi
+    way=$(surveyed way_statements)
   fi
   use_way "$way"
 }
 
+# A dump names the group in owners, grants and policies, and each such statement fails while it is missing.
+# Where Vault's users act as @user@, nothing in the database names their group.
+dump_needs_group() { "$is_repair" && [ "$way" != act ] && [ -z "$(find_user "$group")" ]; }
+load_command='pg_restore --create --exit-on-error --dbname postgres DUMP'
+create_lost_group() { change lost_group_statements; }
+
+# Vault gets no account yet, so that no application starts on a database that is half loaded.
+refuse_until_restored() {
+  client_database=postgres
+  way=$(way_of "${creation:-$(former_creation)}")
+  use_way "${way:-act}"
+  if dump_needs_group; then
+    [ -n "$(find_user '@user@')" ] || refuse "Neither the database @database@ nor the user @user@ exists." \
+      "Before you load a dump, create your own users that it names, and run this script again." \
+      "If @user@ is retired: CREATE ROLE \"@user@\" NOLOGIN;"
+    step "create the group $group again, which a dump names" create_lost_group
+  fi
+  refuse "The database @database@ does not exist. Load its dump, once all the users that it names exist:" "  $load_command"
+}
+
 check_database() {
-  is_new='' is_copy=false restored=f subject='@user@'
+  is_new='' is_copy=false was_owner=false has_lost_roles=false lost_group='' restored=f subject='@user@'
   has_role=$(is_set "$role_connection")
   use_way move
   if ! sql </dev/null 2>"$work/error"; then
     count=$(echo "SELECT count(*) FROM pg_database WHERE datname = '@database@'" | sql_in postgres)
     [ "$count" = 0 ] || refuse "$(cat "$work/error")"
-    ! "$is_repair" || refuse "The database @database@ does not exist: restore it first."
+    ! "$is_repair" || refuse_until_restored
     count=$(echo "SELECT count(*) FROM pg_roles WHERE rolname = '@user@'" | sql_in postgres)
     [ "$count" = 1 ] || refuse "Neither @database@ nor the user @user@ exists: correct the options."
     is_new=yes
@@ -191,11 +230,15 @@ check_database() {
     return
   fi
   admin_exists=$(find_user '@admin@')
+  [ -n "$admin_exists" ] || has_lost_roles=$is_repair
   choose_way
   refusals=$(surveyed refusals_statements)
   [ -z "$refusals" ] || refuse "$refusals"
   # A group that a restore has lost gets its rights anew, also from a retired user.
   [ -n "$(find_user "$group")" ] || has_role=false
+  if dump_needs_group; then
+    lost_group=$(surveyed echo "SELECT CASE count(*) WHEN 0 THEN 'before the load' ELSE 'after the load' END FROM :tables;")
+  fi
   restored=$(surveyed echo "SELECT :'restored';")
   ! "$is_repair" || return 0
 
@@ -222,6 +265,28 @@ list_moves() {
 list_stays() { [ -n "$is_new" ] || { surveyed stays_statements && surveyed hba_statements; }; }
 former_login() { [ -n "$is_new" ] || surveyed former_login_statements; }
 
+warn_of_restore() {
+  case $lost_group in
+    'before the load') cat <<TEXT
+
+The group $group was missing, and @database@ has no tables yet. If you have a dump, load it once this script has created the group.
+Then run the script again, and rotate only after that. Such a load lacks the owner, grants and settings of the database itself: set them too.
+TEXT
+      ;;
+    'after the load') cat <<TEXT
+
+WARNING: the group $group was missing when @database@ was loaded, so each statement of the dump that names it has failed.
+Vault's users may have rights that you had revoked, other users may have lost theirs, and row security policies may be gone.
+This script cannot see or repair that. Unless the dump is older than the first setup, load it again once this script has
+created the group. Stop the application, and keep this copy, which has all that was written since the load:
+  psql --dbname postgres --command 'ALTER DATABASE "@database@" RENAME TO "@database@_first_load"' &&
+    $load_command
+Then run this script again.
+TEXT
+      ;;
+  esac
+}
+
 list_warnings() {
   [ "$restored" = f ] || echo "this looks like a restore without owners, so all that the client's user owns goes to @owner@" \
     "=> give tables that were not the application's to their owners"
@@ -243,6 +308,9 @@ create_accounts() {
     [ -n "$dry_run" ] || echo "  created the database @database@, which did not exist" >&2
   fi
   change accounts_statements
+  # Only this run knows that, and it may stop before its report.
+  [ -n "$dry_run" ] || [ -z "$lost_group" ] ||
+    echo "  created the group $group again; a dump keeps its rights only if it is loaded after this" >&2
   [ -n "$admin_exists" ] || set_admin_password
   [ -z "$is_new" ] || change_in '@database@' 'ALTER DATABASE "@database@" OWNER TO "@owner@";'
   [ -n "$dry_run" ] || is_new=''
@@ -289,8 +357,20 @@ try_address() {
 }
 
 grant_rights() {
-  [ "$way" = act ] || with_locks grants_statements
+  if [ "$way" != act ]; then
+    [ -n "$dry_run" ] || [ -z "$role_connection" ] || report_new_grants >&2
+    with_locks grants_statements
+  fi
   change group_settings_statements
+}
+
+# Nothing shows whether @user@ has got a right since the last run, or the group has lost it on purpose.
+due_grants_statements() { grants_statements | sed 's/\\gexec$/;/'; }
+report_new_grants() {
+  due=$(surveyed due_grants_statements)
+  [ -n "$due" ] || return 0
+  echo "  $group differs from @user@, so this runs. If you had revoked one of these rights, revoke it from both:"
+  printf '%s\n' "$due" | sed 's/^/    /'
 }
 
 with_locks() {
@@ -344,6 +424,7 @@ compare_rights() {
     return
   fi
   [ "$restored" = f ] || echo "unknown the restore has lost the owners of the tables."
+  [ "$lost_group" != 'after the load' ] || echo "unknown the dump was loaded without the group $group."
   [ -s "$work/before" ] || surveyed rights_statements >"$work/before"
   rights_against_before "$login" "$verdict"
   surveyed differences_statements

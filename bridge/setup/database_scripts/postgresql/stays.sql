@@ -5,7 +5,8 @@ SELECT format('Before the other statements of that migration, run SET ROLE %I; o
   :'acts_as') AS switch_role \gset
 
 :survey SELECT what || ' => ' || remedy FROM (
-  SELECT what, remedy || CASE WHEN what ~ '^the membership' THEN ' -- if the application needs it' ELSE '' END AS remedy
+  SELECT what, remedy || CASE WHEN what ~ '^the membership' THEN ' -- if the application needs it'
+    WHEN what ~ '^default privileges' AND remedy ~ ' GRANT ' THEN ' -- unless you have revoked it on purpose' ELSE '' END AS remedy
   FROM differing WHERE NOT is_copied
 
   UNION SELECT format('%s, which goes by the user''s name, so that Vault''s users may see no rows, or others', what),

@@ -53,6 +53,12 @@ SELECT EXISTS (SELECT FROM pg_roles WHERE oid = :present
     -- In these cases, this run links the user and the group again.
     OR :'way' = 'act' OR :'way' = 'move' AND EXISTS (SELECT FROM :tables WHERE relowner = :present AND relkind IN ('r', 'p'))))) AS copies \gset
 
+-- The dump of one database lacks settings and memberships, so a new server gets even those of a retired user.
+SELECT :'copies' OR :has_lost_roles AND :'linked' AS copies_role \gset
+
+-- Once the group owns the tables, migrations change its default privileges, and cannot change those of the user.
+SELECT :has_role AND NOT :'unlabelled' AND EXISTS (SELECT FROM :tables WHERE relowner = :owner) AS has_own_defaults \gset
+
 -- The application has run on such a role without the user's limits, so they are listed and not copied.
 SELECT :has_role AND :'unlabelled' AS adds_no_limit, '_(timeout|limit|read_only)$' AS limiting_key \gset
 
@@ -101,7 +107,7 @@ WITH owned AS (
   VALUES ('r', 'tables'), ('S', 'sequences'), ('f', 'functions'), ('T', 'types'), ('n', 'schemas'), ('L', 'large objects')
 ), differing AS (
   -- Rights that the present user has and the group has not. They are copied where the client may.
-  SELECT what, remedy, may_copy AND :'copies' AS is_copied FROM (
+  SELECT what, remedy, may_copy AND (:'copies' OR :'copies_role' AND what ~ '^the membership') AS is_copied FROM (
     SELECT format('the right %s on %s', privilege, target),
       format('GRANT %s ON %s TO %I%s;', privilege, target, :'group',
         CASE WHEN bool_or(is_grantable AND grantee = :present) THEN ' WITH GRANT OPTION' END),
@@ -139,7 +145,7 @@ WITH owned AS (
     UNION SELECT format('default privileges: %s on new %s of %s, for %s', privilege_type, objects, giver, receiver),
       format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s GRANT %s ON %s TO %s;', giver,
         ' IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace, privilege_type, objects, receiver),
-      bool_or(defaclrole = :present OR defaclrole IN (TABLE client_roles))
+      bool_or(CASE WHEN defaclrole = :present THEN NOT :'has_own_defaults' ELSE defaclrole IN (TABLE client_roles) END)
     FROM pg_default_acl JOIN default_kinds ON letter = defaclobjtype::text, aclexplode(defaclacl),
       coalesce(nullif(defaclrole, :present)::regrole::text, quote_ident(:'group')) AS giver,
       coalesce(CASE WHEN grantee = 0 THEN 'PUBLIC' END, nullif(grantee, :present)::regrole::text, quote_ident(:'group')) AS receiver

@@ -9,7 +9,7 @@ SELECT CASE
   -- In a copy without owners, only a user without any right can be the former owner.
   WHEN :'restored' AND :is_copy AND NOT bool_or(has_any_column_privilege(:present, oid, 'SELECT, INSERT, UPDATE') AND :present <> 0) THEN 'move'
   WHEN pg_has_role(to_regrole('"@admin@"'), :owner, 'MEMBER') AND :owner <> 0 THEN 'move'
-  WHEN count(*) = 0 AND (:'administrator' OR :present = (SELECT datdba FROM pg_database WHERE oid = :db)) THEN 'move'
+  WHEN count(*) = 0 AND (:was_owner OR :'administrator' OR :present = (SELECT datdba FROM pg_database WHERE oid = :db)) THEN 'move'
   WHEN :'server_wide' THEN 'copy'
   ELSE 'act' END
 FROM :tables;
