@@ -210,7 +210,7 @@ def test_a_leaked_value_beside_a_field_that_has_changed(lab: Lab, on_unchanged: 
     _run(lab, ("value: destroy",), path, leaked=",".join(found))
     assert files() == [[key], [webhook]]
 
-    eventually(lambda: len(lab.versions("api_key")) == 2)  # the other is in the previous spec
+    eventually(lambda: 2 not in lab.versions("api_key"))  # the bridge has seen it
     assert "destroyed" in lab.run("rollback", lab.name("api_key"), code=3).stderr
     time.sleep(120)  # nothing may follow later
     assert files() == [[key], [webhook]]
