@@ -15,6 +15,7 @@ from bridge.decide.versions.commands import to_option
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Facts, Purpose, withheld
+from bridge.former_paths import retired_names
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -373,3 +374,6 @@ def undo_steps(target: Target, service_id: str) -> Steps:
                 Step("give it another version", Command("rollback", to="N")),
             )
     return ()
+
+
+__getattr__ = retired_names(__name__)
