@@ -24,6 +24,7 @@ from bridge.decide.versions.content_change import changed_contents
 from bridge.decide.versions.flaw_warnings import flaw_warnings
 from bridge.decide.versions.overdue import Age, age_of
 from bridge.decide.versions.target import Target
+from bridge.former_paths import retired_names
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.findings import StatusFinding
@@ -228,3 +229,6 @@ def _ages(targets: Iterable[Target], context: Context) -> dict[str, Age]:
     """Return the age of each secret that has a ``max_age``, by name."""
     ages = ((target.secret.name, age_of(target, context.world, context.now)) for target in targets)
     return {name: age for name, age in ages if age}
+
+
+__getattr__ = retired_names(__name__)
