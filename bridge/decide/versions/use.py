@@ -174,7 +174,7 @@ def _proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
     proved: set[tuple[str, str]] = set()
     for other in versions:
         # Another trailing newline keeps the date, but may break a service.
-        if other.good and version.alike.isdisjoint(file.id for file in other.files.values()):
+        if other.has_served and version.alike.isdisjoint(file.id for file in other.files.values()):
             proved.update(other.content_dates.files.items())
     return {file for file, date in version.dated.files.items() if (file, date) in proved}
 
