@@ -35,7 +35,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret, is_part, part_names
-from bridge.model.stored.history import is_from_adoption
+from bridge.model.stored.history import ids_quarantined_by_adoption
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
@@ -154,19 +154,14 @@ class Target:
             return replace(self.facts_of(other), service_id=service_id)
 
         targets = rollback_targets(self.mirrors, version, Purpose.ROLLOUT, facts_of)
-        return next((other for other in targets if other.good), None)
+        return next((other for other in targets if other.has_served), None)
 
     def adoption_marks_for(self, service_id: str) -> set[str]:
         """Return the ids of the versions that only an adoption has quarantined for a service.
 
         The bridge does not update the service to these, but neither does it roll them back.
         """
-        ids = set()
-        for version in self.mirrors:
-            mark = version.asides.get(service_id)
-            if mark and not version.withdrawn and is_from_adoption(mark, self.mirrors):
-                ids.add(version.id)
-        return ids
+        return ids_quarantined_by_adoption(self.mirrors, service_id)
 
     def for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest version that a service may be updated to; None if there is none."""

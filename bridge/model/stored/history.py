@@ -26,6 +26,16 @@ def is_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> boo
     return mark.by == By.OPERATOR and any(v.adopted == mark.at for v in versions if v.adopted)
 
 
+def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: str) -> set[str]:
+    """Return the ids of the versions whose only quarantine for a service is an adoption's."""
+    ids = set()
+    for version in versions:
+        mark = version.asides.get(service_id)
+        if mark and not version.withdrawn and is_from_adoption(mark, versions):
+            ids.add(version.id)
+    return ids
+
+
 def without_adoption_marks(versions: Sequence[SecretVersion]) -> list[SecretVersion]:
     """Return a secret's versions for a report: an adoption's marks say nothing against them."""
     shown = []

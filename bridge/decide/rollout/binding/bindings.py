@@ -369,9 +369,7 @@ def _bind(
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
     suspect = target.suspect_for(service.id)
     wanted = suspect or target.for_service(service.id)
-    if current and awaits_verdict_of_try(current, service) and current in target.mirrors:
-        wanted = current  # any write would replace the suspect's one try
-    if current and wanted and _is_left_alone(current, wanted, target, service):
+    if current and _keeps_present_version(current, wanted, target, service):
         wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
@@ -388,15 +386,16 @@ def _bind(
     return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
 
 
-def _is_left_alone(
-    current: SecretVersion, wanted: SecretVersion, target: Target, service: Service
+def _keeps_present_version(
+    current: SecretVersion, wanted: SecretVersion | None, target: Target, service: Service
 ) -> bool:
-    """Return whether only an adoption makes ``wanted`` the newest version that a service may get.
-
-    An update to it would undo somebody's choice of another hand-made version, for an outdated one.
-    """
-    if wanted is target.mirrors[0] or current not in target.mirrors:
+    """Return whether a service should have its present version instead of ``wanted``."""
+    if awaits_verdict_of_try(current, service) and current in target.mirrors:
+        return True  # any write would replace the suspect's one try
+    if wanted is None or wanted is target.mirrors[0] or current not in target.mirrors:
         return False
+    # If an adoption keeps newer versions from the service, ``wanted`` is outdated itself. An update
+    # to it would only undo somebody's choice of another hand-made version.
     marked_ids = target.adoption_marks_for(service.id)
     if current.is_quarantined_for(service.id) and current.id not in marked_ids:
         return False  # the service must leave it

@@ -23,7 +23,7 @@ from bridge.model.advice.step import (
 )
 from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name, service_first
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import FAILURES, OF, By, versions_in
+from bridge.model.stored.marks import FAILURES, OF, By, Quarantine, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -212,9 +212,7 @@ def rollback_target(
 
     None if the service may stay, or move forward.
     """
-    block, mark = current.block_for(service.id), current.aside_for(service.id)
-    if mark and current.id in target.adoption_marks_for(service.id):
-        mark = None  # somebody has given the service this version on purpose
+    block, mark = current.block_for(service.id), _quarantine_to_follow(current, service, target)
     if not (block or mark) or current not in target.mirrors:
         return None
     # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).
@@ -233,6 +231,16 @@ def rollback_target(
     if target.suspect_for(service.id) not in (None, current):
         return None  # without a rollback target, the suspect may be the only cure
     return Rollback(mark.why)  # the service must leave its version, and cannot
+
+
+def _quarantine_to_follow(
+    current: SecretVersion, service: Service, target: Target
+) -> Quarantine | None:
+    """Return the quarantine because of which a service must leave its version, if any."""
+    mark = current.aside_for(service.id)
+    if mark and current.id in target.adoption_marks_for(service.id):
+        return None  # somebody has given the service this version on purpose
+    return mark
 
 
 def _would_lock_out(rollback: Rollback, case: _Case) -> bool:
