@@ -33,6 +33,7 @@ from bridge.operate.copy_values import Copier, Outcome, Result, deletion_after_c
 from bridge.operate.locate import ValueInUse
 from bridge.runtime.processes import is_launched, this_host
 from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
 from bridge.sidecar.engine import SOCKET
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.task_files import archive_command, read_archives, read_here
@@ -69,9 +70,7 @@ def copy_values(
             if not options.as_json:
                 for outcome in results:
                     say(_describe(outcome, dry_run=dry_run))
-            has_value = any(outcome.result is not Result.LEFT for outcome in results)
-            if has_value and (warning := deletion_after_copy(vault, source, time.time())):
-                say(f"Warning: {warning}.", err=True)
+            _warn_of_deletion(vault, source, results)
 
     next_step = _next_step(outcomes, options.config, names, dry_run=dry_run)
     if options.as_json:
@@ -106,6 +105,13 @@ def _warn_of_default_mount(paths: Collection[Source], vault: VaultSettings) -> N
             " their entries, and remove what was copied with `vault kv metadata delete`.",
             err=True,
         )
+
+
+def _warn_of_deletion(vault: Vault, source: Source, outcomes: Sequence[Outcome]) -> None:
+    if all(outcome.result is Result.LEFT for outcome in outcomes):
+        return  # the path has none of these values
+    if warning := deletion_after_copy(vault, source, time.time()):
+        say(f"Warning: {warning}.", err=True)
 
 
 def _operators_engine(configured: DockerSettings) -> DockerSettings:
