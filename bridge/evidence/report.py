@@ -163,6 +163,22 @@ def _page(report: Report) -> Iterator[str]:
     histories = histories_of(record_filter.past_of(verdict.records))
     in_period = {str(record.get("rotation")) for record in shown}
     yield from _summary(report, histories, in_period)
+    yield from _wholeness_section(report)
+    yield from _secret_sections(report, histories, in_period)
+    yield ""
+    yield "## What this does not show"
+    yield ""
+    yield (
+        "That a value was changed where it is used: an application may go on with what it has read."
+        " That a former KV value was revoked: its `both valid` ends when the last service left it."
+        " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
+        " of their accounts on the machine where they ran the command, or names they declared."
+        " Renewals of leases are in the log, and not here."
+    )
+
+
+def _wholeness_section(report: Report) -> Iterator[str]:
+    verdict = report.verdict
     yield ""
     yield "## Is the evidence whole?"
     yield ""
@@ -183,17 +199,6 @@ def _page(report: Report) -> Iterator[str]:
         yield f"- **There are no records** {report.unrecorded}. Nothing is known about that time."
     yield from (f"- **Not verified:** {markdown(gap)}" for gap in verdict.unverified)
     yield from (f"- {markdown(note)}" for note in (*report.checked, *verdict.notes))
-    yield from _secret_sections(report, histories, in_period)
-    yield ""
-    yield "## What this does not show"
-    yield ""
-    yield (
-        "That a value was changed where it is used: an application may go on with what it has read."
-        " That a former KV value was revoked: its `both valid` ends when the last service left it."
-        " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
-        " of their accounts on the machine where they ran the command, or names they declared."
-        " Renewals of leases are in the log, and not here."
-    )
 
 
 def _summary(report: Report, histories: Sequence[History], in_period: set[str]) -> Iterator[str]:
