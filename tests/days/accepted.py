@@ -32,8 +32,14 @@ def _all_work_when_helped(record):
 
 def _looks_like_a_wrong_value(record):
     row = record.row
-    has_cause = row.event in (*OUTAGES, "kill") or row.neighbour == "second-key-revoked"
+    has_cause = row.event in (*OUTAGES, "kill", "stop") or row.neighbour == "second-key-revoked"
     return has_cause and bool(record.failures) and _all_work_when_helped(record)
+
+
+def _was_stopped_on_trial(record):
+    stopped = (values for _, _, values in record.failures)
+    has_new_value = any(value[-1] != "1" for values in stopped for value in values)
+    return record.row.event == "stop" and has_new_value
 
 
 def _swarm_has_given_up(record):
@@ -48,7 +54,7 @@ def _awaits_the_next_credential(record):
 def _release_meets_a_failure(record):
     row = record.row
     is_held = record.helped_at or row.value == "wrong"
-    return row.event in ("release", "bad-release") and record.failures and is_held
+    return row.event in ("release", "slow-pull", "bad-release") and record.failures and is_held
 
 
 def _a_restart_has_left_one_task(record):
@@ -110,6 +116,11 @@ ACCEPTED = (
         " wrong value, and another try could stop the last working tasks.",
         _looks_like_a_wrong_value,
         {"an end": OPERATOR},
+    ),
+    Accepted(
+        "Somebody stops a new task before its proof. A health check's stop looks the same.",
+        _was_stopped_on_trial,
+        {"quiet": OPERATOR},
     ),
     Accepted(
         "Swarm has used up `max_attempts`, and the bridge restarts nothing without a change.",

@@ -7,7 +7,8 @@ from dataclasses import replace
 from functools import partial
 
 from bridge.errors import Exit
-from bridge.model.advice.step import Command, Shell
+from bridge.model.advice.step import Command, Setting, Shell
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import State
 from bridge.operate.requests import Operator
@@ -242,6 +243,9 @@ class Day:
                 record.followed.append("no deploys")
             elif (name, self.row.value) == ("db", "wrong") and not self._is_corrected:
                 self._correct_value()
+            elif Setting("kind", "server") in actions:
+                self.bridge.configure_rollout(services=(ServiceRule("api", ServiceKind.SERVER),))
+                record.followed.append("kind: server")
             elif "retry" in commands:
                 self.bridge.retry(commands["retry"].secrets or [name])
                 record.followed.append("retry")

@@ -21,6 +21,7 @@ from bridge.model.configuration.desired import (
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
+from bridge.model.swarm.service_kinds import with_kinds
 from bridge.observe.swarm.by_group import DerivedView
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
@@ -125,7 +126,7 @@ class Sidecar(Bench):
 
     def status(self):
         """Return the exit code of `status`, and its advice for each secret."""
-        swarm, now = self.look(), self.clock()
+        swarm, now = with_kinds(self.look(), self.desired.rollout), self.clock()
         world = World(infer_vault(self.desired, swarm, now, {}), swarm)
         plan = decide(self.desired, world, Memory(), now)
         advice = {
