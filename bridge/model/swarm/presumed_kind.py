@@ -22,9 +22,19 @@ from bridge.model.swarm.task_history import EXITS, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
 
 
-def is_under_the_rule(service: Service) -> bool:
+def is_under_the_rule(service: Service, swarm: SwarmView) -> bool:
     """Return whether neither the configuration nor the spec says what a service's exits mean."""
-    return service.declared is None and not (service.exits or service.serves)
+    if service.declared is not None or service.is_job or service.serves:
+        return False
+    # One that Swarm does not restart may be a finished migration, which an update would run again.
+    return not service.completed or _was_up_until_its_rollout(service, swarm)
+
+
+def _was_up_until_its_rollout(service: Service, swarm: SwarmView) -> bool:
+    record = swarm.latest_record(service)
+    if record is None or record.done or record.back or record.untried or record.unhealthy:
+        return False
+    return not any(task.failed for task in swarm.tasks_by_service.get(service.id, ()))
 
 
 def unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:

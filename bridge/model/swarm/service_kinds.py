@@ -24,9 +24,9 @@ def _with_kind(service: Service, rollout: Rollout, view: SwarmView) -> Service:
         service = replace(service, declared=kind)
     if kind == ServiceKind.SERVER:
         service = replace(service, runs_once=False, may_complete=False, completed=False)
-    if not rollout.guesses_workers and is_under_the_rule(service):
+    if not rollout.guesses_workers and is_under_the_rule(service, view):
         presumed = Presumed.UNKNOWN if unknown_until(service, view) else Presumed.SERVER
-        return replace(service, presumed=presumed)
+        return replace(service, presumed=presumed, completed=False)
     if not service.is_job:
         return service
 

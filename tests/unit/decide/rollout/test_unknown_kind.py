@@ -71,6 +71,18 @@ def test_a_server_that_was_stopped_once_is_rolled_back_from_a_typo(life):
     assert (day.spec, day.status()[0]) == ("db1", Exit.ROLL_FAILED)
 
 
+def test_so_is_one_that_swarm_does_not_restart():
+    day = Day()
+    policy = {"Condition": "on-failure"}
+    day.swarm.edit(day.api, lambda spec: spec["TaskTemplate"]["RestartPolicy"].update(policy))
+    day.seconds_pass(10)
+    day.vault.write("db", "typo")
+    day.until(lambda: day.up == ["typo"], 80)
+    day.seconds_pass(6)
+    day.swarm.stop(day.running(day.api)[0]["ID"])
+    day.until(lambda: day.up == ["db1"], 20)
+
+
 def test_a_kind_confirms_nothing_at_0():
     day = with_an_unconfirmed_typo()
     day.scale(0)

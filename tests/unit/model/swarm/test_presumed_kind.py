@@ -127,6 +127,21 @@ def test_only_a_task_that_stays_up_settles_it():
     assert unknown_until(API, view(slot(20, 20) + slot(up_for=900, number=2))) == NOW + 594
 
 
+@pytest.mark.parametrize(
+    ("labels", "lives", "kind"),
+    [
+        (record(is_open=True), (20,), SERVER),
+        (record(), (20,), None),
+        (record(is_open=True, back=True), (20,), None),
+        (record(is_open=True, untried=True), (20,), None),
+        (record(is_open=True, unhealthy=True), (20,), None),
+        (record(is_open=True), ((5, "failed"), 20), None),
+    ],
+)
+def test_a_completed_service_is_a_server_only_in_a_rollout_that_found_it_up(labels, lives, kind):
+    assert presumed(view(slot(*lives)[1:], replace(API, completed=True), v2=labels)) == kind
+
+
 def test_the_rule_needs_the_key_and_a_spec_that_says_nothing():
     tasks = slot(20, 20)
     assert presumed(view(tasks), guesses_workers=True) is None
