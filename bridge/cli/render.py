@@ -190,7 +190,9 @@ def _warn_of_pending(names: Names, view: SwarmView) -> None:
         current.docker_name
         for current in names.current.values()
         for other in view.mirrors_of(current.instance, current.secret)
-        if not current.good and other.id != current.id and other.id in view.services_by_secret
+        if not current.may_be_followed
+        and other.id != current.id
+        and other.id in view.services_by_secret
     }
     if pending:
         say(

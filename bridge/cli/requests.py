@@ -307,8 +307,7 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     metavar="N",
     callback=version_or_name,
     help="Rollback target: a version, or a Docker secret's name. Default: the last version with"
-    " other content, or an earlier one if a service has failed on that, or it was deleted before it"
-    " became good.",
+    " other content that has worked, and on which no service has failed.",
 )
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
     """Roll services back to version N, and keep them there.

@@ -121,7 +121,7 @@ def _awaits_proof(
         return None
     newest = target.mirrors[0]
     all_have_it = all(rollout.is_synced(name) for rollout in services.users[name])
-    if newest == aliases.held or newest.good or newest.quarantined or not all_have_it:
+    if newest == aliases.held or newest.may_be_followed or newest.quarantined or not all_have_it:
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
     message = f"the alias {names} does not have {newest.name.short} yet"
@@ -190,7 +190,7 @@ class _Switch:
     def _not_allowed(self) -> Hold | None:
         """Obey pauses and windows: the next deploy gives services the alias's value."""
         is_first = len(self._target.own) == 1
-        if self._aliases.urgent and (self._version.good or is_first):
+        if self._aliases.urgent and (self._version.may_be_followed or is_first):
             return None
         name, context = self._target.secret.name, self._context
         if pause := pause_of(self._swarm.pauses, name):
@@ -200,7 +200,7 @@ class _Switch:
             return None
         if passes_windows(self._version, self._swarm):
             return None
-        if self._version.good and self._version.former_aliases:
+        if self._version.may_be_followed and self._version.former_aliases:
             return None  # it only undoes a rollback, whose target may be revoked
         message = f"its alias is switched at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
@@ -254,7 +254,7 @@ class _Switch:
             if any(task.lost for task in tasks):
                 return self._hold("tasks still have the adopted secret", waits=False)
             # A good version does not wait, since each deploy may start further such tasks.
-            if not self._version.good:
+            if not self._version.may_be_followed:
                 return self._hold("tasks still have the adopted secret", waits=True)
         return None
 

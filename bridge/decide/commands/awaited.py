@@ -175,7 +175,7 @@ def _newest_settled(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretV
     for version in valid:
         if version.quarantined and version.id not in swarm.used_ids:
             continue  # services have left it, even if it was good
-        if version.good or swarm.is_at_rest(version.id):
+        if version.may_be_followed or swarm.is_at_rest(version.id):
             return version
         if not version.quarantined:
             return None  # services may fail on it, and recover

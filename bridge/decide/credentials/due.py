@@ -182,7 +182,7 @@ def _awaited(
     # Jobs are never updated and prove nothing, so nothing waits for them.
     awaited = [version for version in former if not _only_jobs_have(version, swarm)]
     # Nor do the others wait for a service that cannot be scheduled, once they have moved on (I8).
-    if awaited and (newest.good or is_stuck(newest, (), swarm, context.now)):
+    if awaited and (newest.may_be_followed or is_stuck(newest, (), swarm, context.now)):
         return [version for version in awaited if version.id not in swarm.ids_awaiting_a_node]
     return awaited
 
@@ -208,7 +208,7 @@ def _is_rotation_open(usable: Sequence[Generation], target: Target, context: Con
     if has_third_user:
         former = _awaited(former, newest, context)
     # The newest generation has yet to prove itself.
-    if not newest.good:
+    if not newest.may_be_followed:
         # Services that fail after their bake may do so until the next generation comes. They only
         # keep the former one from being revoked.
         if is_stuck(newest, former, swarm, context.now):

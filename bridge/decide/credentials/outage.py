@@ -79,7 +79,7 @@ def _may_be_on_its_way(version: SecretVersion, swarm: SwarmView) -> bool:
     if version.withdrawn:
         return False
     for other in swarm.mirrors_of(version.instance, version.secret):
-        if version.order < other.order and other.good and not other.quarantined:
+        if version.order < other.order and other.may_be_followed and not other.quarantined:
             return False
     return True
 

@@ -114,7 +114,7 @@ def _is_on_trial(target: Target, generations: Sequence[Generation], context: Con
     if not generations or not _may_be_used(generations[0]):
         return False
     newest = generations[0].mirror
-    if newest.good or newest.quarantined:
+    if newest.may_be_followed or newest.quarantined:
         return False
     return due_of(target, generations, context).open
 
@@ -178,7 +178,7 @@ def _decide_successor(
 def _has_leaked_in_a_long_proof(newest: SecretVersion, context: Context) -> bool:
     """Return whether a leaked generation has awaited a health check for ``rollout.timeout``."""
     request, settings = context.swarm.wish_to(Do.ROTATE, newest.secret), context.rollout
-    if newest.good or request is None or not request.at_once:
+    if newest.may_be_followed or request is None or not request.at_once:
         return False
     users = context.swarm.services_by_secret.get(newest.id, ())
     is_long = any(settings.bake_for(user.unhealthy_after) > settings.timeout for user in users)
@@ -255,7 +255,7 @@ def _open_rotation_hold(live: Sequence[Generation], context: Context) -> Hold | 
     """Return the hold that names the users of the former generation."""
     newest = live[0].mirror
     former = [generation.mirror for generation in live[1:]]
-    if not newest.good:
+    if not newest.may_be_followed:
         return None  # its rollout is reported instead
     if not former:
         return None
@@ -569,12 +569,12 @@ def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> boo
     The good password then stays valid (I4), and the failing role becomes free for the rotation.
     """
     newest, former = usable[0].mirror, usable[1:]
-    if newest.good:
+    if newest.may_be_followed:
         return False  # a failure on it counts against the service
     services = context.swarm.services_by_secret.get(newest.id, ())
     if any(service.stays_held for service in services):
         return False  # a job would keep the failing role, so no role would become free
-    if not any(g.mirror.good and lasts(g, context) for g in former):
+    if not any(g.mirror.may_be_followed and lasts(g, context) for g in former):
         return False  # no good password lasts until services could leave it again
     return is_stuck(newest, [g.mirror for g in former], context.swarm, context.now)
 

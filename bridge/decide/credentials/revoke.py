@@ -117,9 +117,10 @@ def _surplus_ids(
     """
     if not target.secret.leased:
         return frozenset()
-    last_good = next((v for v in target.own if v.good and v in alive), None)
+    last_good = next((v for v in target.own if v.may_be_followed and v in alive), None)
     ranked = sorted(
-        spare, key=lambda v: (v != target.usable, v != last_good, rolled_back(v), not v.good)
+        spare,
+        key=lambda v: (v != target.usable, v != last_good, rolled_back(v), not v.may_be_followed),
     )
     return frozenset(version.id for version in ranked[MOST_SPARE:])
 
@@ -167,7 +168,7 @@ def _is_obsolete(
 
 
 def _is_obsolete_of_former_source(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
-    if target.secret.leased and version.quarantined and not version.good:
+    if target.secret.leased and version.quarantined and not version.may_be_followed:
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
     # It stays until the configured source has a good version that is still valid; after a return to
     # an earlier role, that one may have ended.
@@ -180,7 +181,7 @@ def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) 
     Not to one that was never used, nor to a suspect: only the newest generation gets a second try.
     Of those that an operator rolled back before they were good, ``resume`` leads to the newest.
     """
-    if version.good:
+    if version.may_be_followed:
         return True
     if rolled_back(version) and any(rolled_back(other) for other in newer):
         return False
@@ -189,7 +190,7 @@ def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) 
 
 def _is_settled(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
     """Return whether a generation is good, or no service can try it."""
-    if version.good:
+    if version.may_be_followed:
         return True
     return swarm.is_at_rest(version.id) and not _awaits_first_version(target, swarm)
 
@@ -220,7 +221,11 @@ def absent_users(version: SecretVersion, target: Target | None, context: Context
     ``overlap_max`` must have passed since a newer generation became good, and since the task's node
     was first seen to be lost: a node that is cut off briefly still runs its tasks.
     """
-    newer = [v for v in (target.mirrors if target else ()) if version.order < v.order and v.good]
+    newer = [
+        v
+        for v in (target.mirrors if target else ())
+        if version.order < v.order and v.may_be_followed
+    ]
     memory, now = context.memory, context.now
     baked = (memory.since(v.id, moment(v.good, float("inf")), now) for v in newer)
     good_since, overlap_max = min(baked, default=None), rules_of(target).overlap_max

@@ -124,7 +124,7 @@ def failed(version: SecretVersion) -> bool:
 
     A good generation has not failed: a failure on it counts against the service.
     """
-    return not version.good and bool(failed_for(version))
+    return not version.may_be_followed and bool(failed_for(version))
 
 
 def update_may_be_the_cause(service: Service, context: Context) -> bool:

@@ -132,7 +132,7 @@ def _is_concerned(rollout: ServiceRollout) -> bool:
         if binding.swap:
             return True
         wanted = binding.wanted
-        if wanted and not wanted.good and not wanted.is_untried_by(rollout.service.id):
+        if wanted and not wanted.may_be_followed and not wanted.is_untried_by(rollout.service.id):
             return True  # the version is still being rolled out
     return False
 

@@ -145,7 +145,7 @@ def on_trial(service: Service, swarm: SwarmView, instance: str) -> frozenset[str
     ours = (
         v for v in map(swarm.mirror_by_id.get, service.secret_ids) if v and v.instance == instance
     )
-    return frozenset(v.id for v in ours if not v.good or v.is_rolling_to(service.id))
+    return frozenset(v.id for v in ours if not v.may_be_followed or v.is_rolling_to(service.id))
 
 
 def progress_of(

@@ -88,7 +88,7 @@ def _retirement_times(service: Service, target: Target, hand_made: HandMade) -> 
     if (
         not hand_made
         or last_rolled_to is None
-        or not last_rolled_to.good
+        or not last_rolled_to.may_be_followed
         or last_rolled_to.quarantined
     ):
         return retired  # a hand-made secret may still be the rollback target
@@ -108,7 +108,9 @@ def _retired_since(version: SecretVersion, target: Target) -> float | None:
     if version.declared_unused:
         return moment(version.retired or version.unused)
     # Until a newer version is good, services may just not have left this one yet (I9).
-    good_times = [moment(v.good) for v in target.mirrors if v.good and version.order < v.order]
+    good_times = [
+        moment(v.good) for v in target.mirrors if v.may_be_followed and version.order < v.order
+    ]
     if not good_times:
         return None
     if version.leased:

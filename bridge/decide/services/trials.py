@@ -43,7 +43,7 @@ def trials_of(context: Context) -> dict[tuple[str, str], Trial]:
 def _is_on_trial(version: SecretVersion, service: Service) -> bool:
     if version.failed_services or version.is_quarantined_for(service.id):
         return version.has_a_try_left(service.id) and version.is_rolling_to(service.id)
-    return not version.good
+    return not version.may_be_followed
 
 
 def _advance(trial: Trial, service: Service, version: SecretVersion, context: Context) -> Trial:
@@ -137,4 +137,4 @@ def tasks_ended_on(service: Service, version: SecretVersion, swarm: SwarmView) -
 
 def _had_other_quarantined_version(task: Task, version: SecretVersion, swarm: SwarmView) -> bool:
     others = (swarm.mirror_by_id.get(other) for other in task.secret_ids - {version.id})
-    return any(other and other.quarantined and not other.good for other in others)
+    return any(other and other.quarantined and not other.may_be_followed for other in others)

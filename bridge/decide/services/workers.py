@@ -240,7 +240,7 @@ def _may_never_have_been_healthy(
     if record and not record.is_closed:
         return True
     versions = filter(None, map(swarm.mirror_by_id.get, service.secret_ids))
-    return not all(version.good or version.rolled(service.id) for version in versions)
+    return not all(version.may_be_followed or version.rolled(service.id) for version in versions)
 
 
 def _resting(

@@ -70,7 +70,7 @@ def aliases_of(
 def _is_better(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
     if due is None:
         return True
-    if due.good and not due.quarantined and not returned_to.good:
+    if due.may_be_followed and not due.quarantined and not returned_to.may_be_followed:
         return False  # no deploy gets an unproven version in place of one that has not failed
     return due.order < returned_to.order
 
@@ -84,7 +84,9 @@ def _returned_to(target: Target, swarm: SwarmView) -> SecretVersion | None:
     for service_id in chosen.quarantines(*FAILURES).keys() & swarm.service_by_id.keys():
         # Swarm's own rollback also returns to a version that came with a deploy.
         in_spec = swarm.service_by_id[service_id].secret_ids
-        present = next((v for v in target.rolled_back if v.good and v.id in in_spec), None)
+        present = next(
+            (v for v in target.rolled_back if v.may_be_followed and v.id in in_spec), None
+        )
         version = target.before_rollback(service_id) or present
         if version and not target.why_withheld(version):
             versions.append(version)
@@ -117,7 +119,7 @@ def _is_harmful(version: SecretVersion, target: Target) -> bool:
     if version.outlived:
         return False  # services stay on it too, until a later version is good
     # The first version fills an alias before any service has tried it.
-    return version.withdrawn or (version.quarantined and not version.good)
+    return version.withdrawn or (version.quarantined and not version.may_be_followed)
 
 
 def _due_version(
@@ -129,7 +131,7 @@ def _due_version(
     urgent: bool,
 ) -> SecretVersion | None:
     usable = _usable_versions(target, urgent=urgent, readable=_readable_again(target, context))
-    proven = next((version for version in usable if version.good), None)
+    proven = next((version for version in usable if version.may_be_followed), None)
     # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
     is_redeployed = proven is not None and _lacks_a_service(target, context.swarm)
     awaits_deploy = partly_proved in usable or _nobody_can_try(target, context.swarm)
@@ -178,7 +180,7 @@ def _usable_versions(
         if not is_usable(version, Purpose.ROLLOUT, facts):
             continue
         # A deploy would give it to the service that it is quarantined for.
-        if version.quarantined and not (urgent and version.good):
+        if version.quarantined and not (urgent and version.may_be_followed):
             continue
         usable.append(version)
     return usable

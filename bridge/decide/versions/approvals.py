@@ -101,7 +101,7 @@ def is_ahead(number: int, created: str, versions: Sequence[SecretVersion]) -> bo
 def _has_no_use(
     approval: Approval, version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    if not version.good:
+    if not version.may_be_followed:
         return False
     # Limits and waves let a good version pass. Windows still hold it, and its aliases.
     return not (approval.outside_windows and _is_awaited(version, versions, swarm))

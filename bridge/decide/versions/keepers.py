@@ -59,7 +59,7 @@ class Keepers:
         """Ids of the keepers: the Docker secrets that a spec names, or may name next."""
         ids = {*self.in_specs, *(alias.id for alias in self._aliases)}
         left = [version for version in self.versions if not version.removed]
-        good = [version for version in left if version.good]
+        good = [version for version in left if version.may_be_followed]
         for version in (*left[:1], *good[:1]):
             ids.update(file.id for file in version.available.values())
         return ids
@@ -77,7 +77,7 @@ class Keepers:
             return {}
         copied = [version for version in self.versions if self._is_irreplaceable(version)]
         if self.versions and self.versions[0].quarantined:
-            copied += [version for version in self.versions if version.good][:1]  # for the alias
+            copied += [v for v in self.versions if v.may_be_followed][:1]  # for the alias
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
     def _is_irreplaceable(self, version: SecretVersion) -> bool:
@@ -97,7 +97,8 @@ class Keepers:
         if any(alias.version_id == version.id for alias in self._aliases):
             return True
         # A deploy may leave an alias as the only Docker secret, so it knows the rollback target.
-        return bool(self._aliases) and version in [v for v in self.versions if v.good][:2]
+        good = [v for v in self.versions if v.may_be_followed]
+        return bool(self._aliases) and version in good[:2]
 
     def copy_of(self, version: SecretVersion) -> dict[str, str]:
         """Return the label with a version's copy; none for an adopted alias, which is its own."""
@@ -158,7 +159,7 @@ def kept_labels(labels: Mapping[str, str]) -> dict[str, str]:
 
 def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
     # The records of rollouts change often. A spec protects them, unless it names only a part.
-    keeps_records = version.parts and not version.good
+    keeps_records = version.parts and not version.may_be_followed
     records = (ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP, NO_TASK)
     skipped = KEPT if keeps_records else (*KEPT, *records)
     return {

@@ -280,7 +280,7 @@ def moving(view: SwarmView, instance: str) -> frozenset[str]:
     proving = {
         service.id
         for version_id in own_ids
-        if not view.mirror_by_id[version_id].good
+        if not view.mirror_by_id[version_id].may_be_followed
         for service in view.services_by_secret.get(version_id, ())
         if service.desired_tasks and not service.reruns
     }
@@ -338,7 +338,7 @@ def rotated_lately(view: SwarmView, instance: str) -> frozenset[str]:
     for version in view.mirrors:
         if version.instance != instance:
             continue
-        if version.good and view.as_of - moment(version.good) >= LATELY:
+        if version.may_be_followed and view.as_of - moment(version.good) >= LATELY:
             continue
         # The former version may have been pruned already.
         has_former = len(view.mirrors_of(instance, version.secret)) > 1

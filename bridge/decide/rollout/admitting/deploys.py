@@ -119,7 +119,8 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
         return not aliases.lacking
     if needs_the_alias(rollout.service, wanted, rollout.context):
         return rollout.context.now < _deploys_are_over_at(rollout)
-    return not wanted.good and wanted.rolled(rollout.service.id)  # else it must prove it first
+    # Without a finished rollout, it must prove the version first.
+    return not wanted.may_be_followed and wanted.rolled(rollout.service.id)
 
 
 def _must_leave(rollout: ServiceRollout, name: str) -> bool:
@@ -167,6 +168,6 @@ def _blocking_services(
     if Outlook.ADVANCING in outlooks.values() or any(_is_ready(other, name) for other in others):
         return []
     binding = rollout.bindings[name]
-    if binding.wanted is None or binding.wanted.good:
+    if binding.wanted is None or binding.wanted.may_be_followed:
         return []
     return untried_by(binding.wanted, binding.target.secret, rollout.context.swarm)

@@ -193,7 +193,7 @@ def _has_doubtful_version(binding: Binding) -> bool:
     version = binding.current
     if version is None:
         return False
-    is_unproven = not (version.good or version.baked_anywhere)
+    is_unproven = not (version.may_be_followed or version.baked_anywhere)
     return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURES)
 
 

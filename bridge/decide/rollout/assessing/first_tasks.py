@@ -71,7 +71,7 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
 
 def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
-    if version.good or version.is_quarantined_for(service.id) or service.torn:
+    if version.may_be_followed or version.is_quarantined_for(service.id) or service.torn:
         return False
     if has_proven_bytes(rollout, version):
         return False
@@ -161,7 +161,7 @@ def failed_alias_marks(
             staying[version.id] = version
     for version in staying.values():
         failures = version.quarantines(By.FAILURE)
-        if version.good or not failures or not target.proven_before(version, ""):
+        if version.may_be_followed or not failures or not target.proven_before(version, ""):
             continue
         if version.id in context.swarm.aliased_ids:
             mark = Quarantine(By.FAILURE, timestamp(context.now), next(iter(failures.values())))

@@ -64,7 +64,7 @@ def _newest_candidate(target: Target, context: Context) -> SecretVersion | None:
     if not target.mirrors or context.swarm.blind:
         return None
     newest = target.mirrors[0]
-    if newest.good or newest.quarantined or newest.id in target.ended:
+    if newest.may_be_followed or newest.quarantined or newest.id in target.ended:
         return None
     return newest
 

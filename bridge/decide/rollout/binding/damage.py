@@ -98,7 +98,7 @@ def _has_replaced_secret(service: Service, target: Target, files: Files, swarm: 
     version, _ = last_rollout(service, target)
     if version is None or version.quarantined:
         return False  # the hand-made secret may be its rollback target
-    return bool(version.good) and version.has_baked(service.id)
+    return version.may_be_followed and version.has_baked(service.id)
 
 
 def _had_file(service: Service, target: Target) -> bool:
@@ -109,7 +109,7 @@ def _had_file(service: Service, target: Target) -> bool:
             return True
         # A version that came with a deploy has no record.
         was_in_spec = version.id in (service.previous or ())
-        if was_in_spec and version.good and not version.blocked:
+        if was_in_spec and version.may_be_followed and not version.blocked:
             return True
     return False
 
@@ -127,5 +127,5 @@ def repair_versions(
         yield current  # its alias, or its other files, may be all that the service lacks
     for version in target.mirrors:
         works_here = version.has_baked(service.id) and not version.quarantined
-        if (version.good or works_here) and may_have(version):
+        if (version.may_be_followed or works_here) and may_have(version):
             yield version

@@ -144,7 +144,7 @@ def _passes_on_baseline(record: RollRecord, version: SecretVersion) -> bool:
     """Return whether the next rollout inherits the baseline of an unproven one to this version."""
     if record.back:
         return False
-    if record.untried and version.good:
+    if record.untried and version.may_be_followed:
         return False  # others proved it while this service had no task, so it is the baseline
     # Of a removed version only a copy of the record is left, and the guard trusts no copy.
     return not (record.before and version.removed)

@@ -56,7 +56,7 @@ def _is_open(mark: Quarantine, version: SecretVersion, rollout: ServiceRollout) 
 
 def _was_reverted(version: SecretVersion, mark: Quarantine) -> bool:
     """Swarm's rollback from a good version blames the service, and may be as wrong as a verdict."""
-    return mark.by == By.SERVICE and bool(version.good) and not version.leased
+    return mark.by == By.SERVICE and version.may_be_followed and not version.leased
 
 
 def _end_spent_tries(
@@ -64,7 +64,8 @@ def _end_spent_tries(
 ) -> None:
     if binding.alone and recovery.has_spent_its_tries(version, rollout) and rollout.has_stayed_up:
         why = f"{mark.why}; no try has given a verdict, and only `retry` starts another"
-        by = By.FAILURE if mark.tries and mark.tries.is_late and not version.good else By.SERVICE
+        is_late = mark.tries and mark.tries.is_late
+        by = By.FAILURE if is_late and not version.may_be_followed else By.SERVICE
         records.make_final(rollout, version, Quarantine(by, mark.at, why))
 
 
@@ -121,7 +122,7 @@ def _is_proven(secret_id: str, rollout: ServiceRollout) -> bool:
     version = swarm.mirror_by_id.get(secret_id)
     if version is None:
         return swarm.exists(secret_id)  # it is hand-made, unless it was pruned
-    return bool(version.good) or version.has_baked(rollout.service.id)
+    return version.may_be_followed or version.has_baked(rollout.service.id)
 
 
 def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase) -> bool:

@@ -22,5 +22,5 @@ def has_proven_bytes(rollout: ServiceRollout, version: SecretVersion) -> bool:
         former = target.proven_before(version, service_id)
     if former is None or former.is_quarantined_for(service_id):
         return False
-    has_worked = bool(former.good) or former.has_baked(service_id)
+    has_worked = former.may_be_followed or former.has_baked(service_id)
     return has_worked and former not in with_other_content(version, older)

@@ -78,7 +78,7 @@ def _may_fail_on_version(rollout: ServiceRollout, release: FailedRelease, bindin
     for change in rollout.status.changes:
         if change.version == version:
             return not change.was_unhealthy  # else the release has failed without that version too
-    return not version.good
+    return not version.may_be_followed
 
 
 def _own_steps(rollout: ServiceRollout) -> Steps:

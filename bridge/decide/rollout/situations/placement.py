@@ -48,7 +48,8 @@ def _mends_spec(binding: Binding) -> bool:
 def _frees_alias(binding: Binding) -> bool:
     """Return whether other services await the switch of an alias, which no spec may name then."""
     wanted = binding.wanted
-    return binding.on_alias and wanted is not None and bool(wanted.good or wanted.baked_anywhere)
+    has_run = wanted is not None and (wanted.may_be_followed or wanted.baked_anywhere)
+    return binding.on_alias and has_run
 
 
 def cannot_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
