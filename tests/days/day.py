@@ -237,26 +237,30 @@ class Day:
         self.locked_out.clear()
         self._disturbed_until = self.at + 1
         for name, actions in advice.items():
-            commands = {each.form: each for each in actions if isinstance(each, Command)}
-            if any(str(action).startswith("stop the deploys") for action in actions):
-                self.agenda.clear()
-                record.followed.append("no deploys")
-            elif (name, self.row.value) == ("db", "wrong") and not self._is_corrected:
-                self._correct_value()
-            elif Setting("kind", "server") in actions:
-                self.bridge.configure_rollout(services=(ServiceRule("api", ServiceKind.SERVER),))
-                record.followed.append("kind: server")
-            elif "retry" in commands:
-                self.bridge.retry(commands["retry"].secrets or [name])
-                record.followed.append("retry")
-            elif "rotate" in commands:
-                self._operator.rotate(name, "", at_once=False, first=False)
-                record.followed.append("rotate")
-            for action in actions:
-                if isinstance(action, Shell) and "--force" in action.words:
-                    self.stack.force(action.words[-1])
-                    record.followed.append("--force")
+            self._follow(name, actions)
         self._note(f"status exits with {code}; followed: {record.followed}")
+
+    def _follow(self, name, actions):
+        record = self.record
+        commands = {each.form: each for each in actions if isinstance(each, Command)}
+        if any(str(action).startswith("stop the deploys") for action in actions):
+            self.agenda.clear()
+            record.followed.append("no deploys")
+        elif (name, self.row.value) == ("db", "wrong") and not self._is_corrected:
+            self._correct_value()
+        elif Setting("kind", "server") in actions:
+            self.bridge.configure_rollout(services=(ServiceRule("api", ServiceKind.SERVER),))
+            record.followed.append("kind: server")
+        elif "retry" in commands:
+            self.bridge.retry(commands["retry"].secrets or [name])
+            record.followed.append("retry")
+        elif "rotate" in commands:
+            self._operator.rotate(name, "", at_once=False, first=False)
+            record.followed.append("rotate")
+        for action in actions:
+            if isinstance(action, Shell) and "--force" in action.words:
+                self.stack.force(action.words[-1])
+                record.followed.append("--force")
 
     def _correct_value(self):
         self.record.followed.append("a corrected value")
