@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, assert_never, cast
+from typing import Any, assert_never
 
 from bridge.apply.aliases import IssuedValues, Switcher
 from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
@@ -85,7 +85,7 @@ from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
 from bridge.servers.label_writes import amend_state, write_labels, write_state
 from bridge.servers.rechecks import Rechecks
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, StillRunning
 from bridge.sources.kinds import kind_of
@@ -129,7 +129,7 @@ class Applier:
     def __init__(
         self,
         vault: Vault,
-        swarm: Swarm,
+        swarm: WritableSwarm,
         *,
         instance: str,
         look: Callable[[], SwarmView],
@@ -143,7 +143,7 @@ class Applier:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
         self._copies = CopyingSwarm(swarm, instance)
-        self._swarm = swarm = cast("Swarm", self._copies)
+        self._swarm = swarm = self._copies
         self._instance = instance
         self._read_swarm = look
         self._on_outcome = tell

@@ -22,7 +22,7 @@ from bridge.model.stored.leased import held_by
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, COPY, RETIRING, UNUSED, WOKEN
 from bridge.servers.label_writes import write_labels
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
@@ -73,7 +73,7 @@ class Switcher:
     def __init__(
         self,
         vault: Vault,
-        swarm: Swarm,
+        swarm: WritableSwarm,
         *,
         values: IssuedValues,
         whole: Callable[[], AbstractContextManager[None]],

@@ -17,14 +17,17 @@ from bridge.model.stored.docker_secret import (
     part_names,
 )
 from bridge.model.versions.labels import ALIKE, SAME, UNCHANGED
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import WritableSwarm
 
 Data = Mapping[str, Concealed]
 """The value of each file of a version."""
 
 
 def store(
-    swarm: Swarm, action: CreateSecret | MintGeneration, data: Data, labels: Mapping[str, str]
+    swarm: WritableSwarm,
+    action: CreateSecret | MintGeneration,
+    data: Data,
+    labels: Mapping[str, str],
 ) -> DockerSecret:
     """Create the Docker secrets of a version, and return the last one, which commits it (I10).
 
@@ -42,7 +45,7 @@ def store(
     return DockerSecret(secret_id, action.docker_name, 0.0, labels)
 
 
-def holds(swarm: Swarm, files: Mapping[str, StoredFile], data: Data) -> bool:
+def holds(swarm: WritableSwarm, files: Mapping[str, StoredFile], data: Data) -> bool:
     """Return whether a version has exactly these files. Raises the errors of ``Swarm.holds``."""
     return files.keys() == data.keys() and all(swarm.holds(*files[f], data[f]) for f in data)
 
@@ -55,7 +58,7 @@ def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str,
 class Comparer:
     """Compares a new version's files with Docker secrets, querying the engine once per pair."""
 
-    def __init__(self, swarm: Swarm, data: Data) -> None:
+    def __init__(self, swarm: WritableSwarm, data: Data) -> None:
         self._swarm = swarm
         self._data = data
         self._comparisons: dict[tuple[str, str], bool] = {}
@@ -85,7 +88,7 @@ class Comparer:
 
 
 def likeness(
-    swarm: Swarm, action: CreateSecret, data: Data, comparer: Comparer | None = None
+    swarm: WritableSwarm, action: CreateSecret, data: Data, comparer: Comparer | None = None
 ) -> dict[str, str]:
     """Return the labels that name earlier versions and files with the same bytes or value.
 

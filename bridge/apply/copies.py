@@ -28,24 +28,21 @@ from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import COPY, INSTANCE, OTHERS
 from bridge.model.versions.names import state_config_name
 from bridge.servers.label_writes import amend_state, write_labels
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
 
 Json = dict[str, Any]
 
 
-class CopyingSwarm:
-    """A ``Swarm`` in which the copies of a removed version take the place of its Docker secret."""
+class CopyingSwarm(SwarmWrapper):
+    """A swarm in which the copies of a removed version take the place of its Docker secret."""
 
-    def __init__(self, swarm: Swarm, instance: str) -> None:
-        self._swarm = swarm
+    def __init__(self, swarm: WritableSwarm, instance: str) -> None:
+        super().__init__(swarm)
         self._instance = instance
         self._view = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
         self._keepers: dict[str, Keepers] = {}
         self._in_state: Mapping[str, tuple[Copy, ...]] = {}
         self._due: dict[str, list[Annotate]] = {}
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._swarm, name)
 
     # --- keeping the copies up to date -----------------------------------------------------------
 

@@ -50,7 +50,7 @@ from bridge.model.versions.labels import RETIRING, Origin, labels_of, origin_of
 from bridge.model.versions.source import ONE_LIFE, Ending, Identity, Source
 from bridge.servers.database_login import log_in
 from bridge.servers.rechecks import Rechecks
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites
 from bridge.sources.kind import NewCredential
@@ -113,7 +113,7 @@ class LeaseManager:
     def __init__(
         self,
         vault: Vault,
-        swarm: Swarm,
+        swarm: WritableSwarm,
         *,
         instance: str,
         look: Callable[[], SwarmView],

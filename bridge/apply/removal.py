@@ -28,7 +28,7 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.swarm.view import SwarmView
 from bridge.runtime.clock import boot_clock
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import WritableSwarm
 
 BATCH = 25
 """Most removals after one read of the swarm."""
@@ -56,7 +56,7 @@ class Remover:
 
     def __init__(
         self,
-        swarm: Swarm,
+        swarm: WritableSwarm,
         *,
         instance: str,
         look: Callable[[], SwarmView],

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
@@ -42,7 +42,6 @@ from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_host
 from bridge.servers.label_writes import amend_state, write_refusals
-from bridge.servers.swarm import Swarm
 from bridge.servers.vault.background import BackgroundWrites
 
 if TYPE_CHECKING:
@@ -121,7 +120,7 @@ class Reconciler:
         self._writes = BackgroundWrites(wiring.vault, wiring.work, wiring.lease.is_ours)
         self._applier = Applier(
             wiring.vault,
-            cast("Swarm", InvalidatingSwarm(wiring.swarm, self._watch.swarm.cache)),
+            InvalidatingSwarm(wiring.swarm, self._watch.swarm.cache),
             instance=self._desired.instance,
             look=self._watch.swarm.share_full_read,
             fence=wiring.lead.fence,

@@ -10,11 +10,11 @@ from bridge.model.stored.state_size import within_limits
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.versions.labels import PREFIX, TROUBLE
 from bridge.model.versions.names import state_config_name
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import WritableSwarm
 
 
 def write_labels(
-    swarm: Swarm,
+    swarm: WritableSwarm,
     secret_id: str,
     put: Mapping[str, str],
     drop: Collection[str] = (),
@@ -55,7 +55,10 @@ _STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
 
 
 def write_refusals(
-    swarm: Swarm, instance: str, stored: Mapping[str, Refusal], wanted: Mapping[str, Refusal]
+    swarm: WritableSwarm,
+    instance: str,
+    stored: Mapping[str, Refusal],
+    wanted: Mapping[str, Refusal],
 ) -> None:
     """Update the refusals in the state config with one write, or none if nothing changed.
 
@@ -73,7 +76,7 @@ def write_refusals(
 
 
 def amend_state(
-    swarm: Swarm, instance: str, put: Mapping[str, str], drop: Mapping[str, str | None]
+    swarm: WritableSwarm, instance: str, put: Mapping[str, str], drop: Mapping[str, str | None]
 ) -> bool:
     """Do as ``write_state``, but never create the config: that would lift ``StateLost``.
 
@@ -83,7 +86,7 @@ def amend_state(
 
 
 def write_state(
-    swarm: Swarm,
+    swarm: WritableSwarm,
     instance: str,
     put: Mapping[str, str],
     drop: Mapping[str, str | None],

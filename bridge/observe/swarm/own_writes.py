@@ -7,20 +7,17 @@ from typing import Any
 
 from bridge.model.content.payload import Concealed
 from bridge.observe.swarm.cache import SwarmCache
-from bridge.servers.swarm import Swarm
+from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
 
 Json = dict[str, Any]
 
 
-class InvalidatingSwarm:
-    """A ``Swarm`` that invalidates each object which it writes, even if the write fails."""
+class InvalidatingSwarm(SwarmWrapper):
+    """A swarm that invalidates each object which it writes, even if the write fails."""
 
-    def __init__(self, swarm: Swarm, cache: SwarmCache) -> None:
-        self._swarm = swarm
+    def __init__(self, swarm: WritableSwarm, cache: SwarmCache) -> None:
+        super().__init__(swarm)
         self._cache = cache
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._swarm, name)
 
     def create_secret(
         self, name: str, data: Concealed, labels: Mapping[str, str], template_driver: str = ""
