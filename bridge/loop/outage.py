@@ -21,7 +21,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
-from typing import Any
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.lifetimes import last_known_lives
@@ -51,7 +50,7 @@ from bridge.report.log.actions import ActionLog
 from bridge.report.outage import describe_outage
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, StillRunning
 from bridge.sources.units import Units
@@ -87,7 +86,7 @@ class Renewer:
         vault: Vault,
         writes: BackgroundWrites,
         clock: Callable[[], float],
-        log: Any,
+        log: Log,
     ) -> None:
         self._swarm = last_read.swarm
         self._desired = desired
@@ -192,7 +191,7 @@ class OutageWatch:
         knowledge: Knowledge,
         silent_since: Callable[[], float | None],
         clock: Clock,
-        log: Any,
+        log: Log,
     ) -> None:
         self._desired = desired
         self._knowledge = knowledge

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
@@ -40,6 +40,7 @@ from bridge.operate.fresh_read import answer_commands
 from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
+from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
 from bridge.servers.label_writes import amend_state, write_refusals
 from bridge.servers.vault.background import BackgroundWrites
@@ -86,7 +87,7 @@ class Reconciler:
         configuration: Configuration,
         wiring: Wiring,
         clock: Clock,
-        log: Any,
+        log: Log,
         unwritten: Unwritten | None = None,
         knowledge: Knowledge | None = None,
     ) -> None:

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from bridge.config import Configuration
 from bridge.decide.commands.vault_requests import THROUGH_VAULT, BadRequest, dropped, unanswered
@@ -32,6 +31,7 @@ from bridge.model.versions.documents import KvDocument
 from bridge.observe.vault.requests import RequestWatcher, read_versions
 from bridge.operate.from_vault import LabelChanges, Origin, VaultOperator
 from bridge.operate.requests import NoSuchSecret, ReasonTooLong, WishRefused
+from bridge.runtime.logs import Log
 from bridge.servers.label_writes import write_state
 from bridge.sources.kv.source import KvPath
 from bridge.sources.pki.requests import vaults_time
@@ -55,7 +55,7 @@ class VaultRequests:
     """
 
     def __init__(
-        self, configuration: Configuration, wiring: Wiring, clock: Callable[[], float], log: Any
+        self, configuration: Configuration, wiring: Wiring, clock: Callable[[], float], log: Log
     ) -> None:
         self._desired = configuration.desired
         self._wiring = wiring

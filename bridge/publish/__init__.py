@@ -7,12 +7,12 @@ returns at once. Slow work runs in the sink's own thread, behind a bounded queue
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Protocol
+from typing import Protocol
 
 from bridge.config import Configuration
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 
 
 class Sink(Protocol):
@@ -46,7 +46,7 @@ class Publishing:
         log: A structlog logger.
     """
 
-    def __init__(self, sinks: Iterable[Sink], log: Any) -> None:
+    def __init__(self, sinks: Iterable[Sink], log: Log) -> None:
         self._sinks = tuple(sinks)
         self._log = log
         self._failing: set[str] = set()

@@ -8,10 +8,11 @@ import ssl
 from base64 import b64decode
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
+from bridge.runtime.logs import Log
 from bridge.runtime.text_files import pem_path, read_text
 
 _T = TypeVar("_T")
@@ -32,7 +33,7 @@ class Followed(Generic[_T]):
         log: A structlog logger, which gets one line when the files become unusable.
     """
 
-    def __init__(self, files: tuple[str, ...], load: Callable[[], _T], log: Any) -> None:
+    def __init__(self, files: tuple[str, ...], load: Callable[[], _T], log: Log) -> None:
         self._files = files
         self._load = load
         self._log = log

@@ -13,7 +13,6 @@ import queue
 import threading
 import time
 from collections.abc import Callable
-from typing import Any
 
 import tenacity
 
@@ -25,7 +24,7 @@ from bridge.model.reporting.events import Event
 from bridge.report.notifications.problems import facts_of
 from bridge.report.notifications.routing import KNOWS_NOTHING, ReceiverState, messages_of
 from bridge.runtime.counters import Counters, Delivery
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 from bridge.servers.receiver import send
 
 WAITING = 100
@@ -60,7 +59,7 @@ class Courier:
         self,
         receiver: Receiver,
         counts: Counters[Delivery],
-        log: Any,
+        log: Log,
         deliver: Deliver = send,
         pauses: tenacity.wait.wait_base = PAUSES,
         *,
@@ -163,7 +162,7 @@ class Notifications:
 
     name = "notifications"
 
-    def __init__(self, log: Any, counts: Counters[Delivery], deliver: Deliver = send) -> None:
+    def __init__(self, log: Log, counts: Counters[Delivery], deliver: Deliver = send) -> None:
         self._log = log
         self._counts = counts
         self._deliver = deliver

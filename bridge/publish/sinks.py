@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from bridge.health.heartbeat import Heartbeat
 from bridge.publish import Sink
 from bridge.publish.notifications import Notifications
 from bridge.publish.web import Web
 from bridge.runtime.counters import NOTIFICATIONS
+from bridge.runtime.logs import Log
 
 
-def outlets(heartbeat: Heartbeat, log: Any) -> tuple[Sink, ...]:
+def outlets(heartbeat: Heartbeat, log: Log) -> tuple[Sink, ...]:
     """Return all sinks. None publishes anything before it is configured.
 
     Args:

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from bridge.config import Configuration
@@ -17,7 +17,7 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.settings import HttpSettings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 
 if TYPE_CHECKING:
     from bridge.publish.web_server import WebServer
@@ -53,7 +53,7 @@ class Web:
 
     name = "http"
 
-    def __init__(self, heartbeat: Heartbeat, log: Any) -> None:
+    def __init__(self, heartbeat: Heartbeat, log: Log) -> None:
         self._heartbeat = heartbeat
         self._log = log
         self._configuration: Configuration | None = None
@@ -131,7 +131,7 @@ class _Listener:
     """A thread that runs the server with fixed settings, and retries if it cannot listen."""
 
     def __init__(
-        self, settings: HttpSettings, web: Web, pages: Mapping[str, Page], log: Any
+        self, settings: HttpSettings, web: Web, pages: Mapping[str, Page], log: Log
     ) -> None:
         self.settings = settings
         self._web = web

@@ -27,7 +27,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from bridge.model.reporting.events import Event
 from bridge.report.http.answers import Answer
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 
 PLACES = 64
 """Maximum number of open connections. A scrape holds one for a few milliseconds."""
@@ -168,7 +168,7 @@ class WebServer:
         log: A structlog logger.
     """
 
-    def __init__(self, respond: Respond, secure: Secure | None, log: Any) -> None:
+    def __init__(self, respond: Respond, secure: Secure | None, log: Log) -> None:
         self._respond = respond
         self._secure = secure
         self._log = log

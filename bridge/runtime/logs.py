@@ -135,7 +135,26 @@ def _add_identity(_logger: object, _method: str, line: Any) -> Any:
     return {**_own, **line}
 
 
-def logger() -> Any:
+class Log(Protocol):
+    """The part of a structlog logger that the bridge uses. Each keyword is a field of the line."""
+
+    def debug(self, event: str, **fields: object) -> object:
+        """Log a line at the level ``debug``."""
+
+    def info(self, event: str, **fields: object) -> object:
+        """Log a line at the level ``info``."""
+
+    def warning(self, event: str, **fields: object) -> object:
+        """Log a line at the level ``warning``."""
+
+    def error(self, event: str, **fields: object) -> object:
+        """Log a line at the level ``error``."""
+
+    def bind(self, **fields: object) -> Log:
+        """Return a log that adds these fields to each of its lines."""
+
+
+def logger() -> Log:
     """Return the bridge's structlog logger, which is configured on first use."""
     return _Logger()
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Any
 
 from bridge.config import Configuration
 from bridge.model.configuration.settings import StatusSettings
@@ -14,7 +13,7 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 from bridge.servers.vault import Vault
 
 TICK = 0.5
@@ -33,7 +32,7 @@ class VaultStatus:
 
     name = "vault_status"
 
-    def __init__(self, vault: Callable[[], Vault], log: Any) -> None:
+    def __init__(self, vault: Callable[[], Vault], log: Log) -> None:
         self._vault, self._log = vault, log
         self._worker: _Worker | None = None
 
@@ -70,7 +69,7 @@ class _Worker(threading.Thread):
     """Runs the writer, and keeps the heartbeat alive only while cycles succeed."""
 
     def __init__(
-        self, vault: Vault, settings: StatusSettings, configuration: Configuration, log: Any
+        self, vault: Vault, settings: StatusSettings, configuration: Configuration, log: Log
     ) -> None:
         from bridge.publish.vault_status.writer import Writer  # noqa: PLC0415 - only if it is on
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
-from typing import Any
 
 from bridge.model.cycle.actions import (
     Action,
@@ -27,6 +26,7 @@ from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.runtime.logs import Log
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
 _WARNINGS = frozenset(
@@ -61,7 +61,7 @@ class ActionLog:
         instance: Name of the bridge's instance.
     """
 
-    def __init__(self, log: Any, instance: str) -> None:
+    def __init__(self, log: Log, instance: str) -> None:
         self._log = log
         self._instance = instance
         self._view: SwarmView | None = None
@@ -77,7 +77,7 @@ class ActionLog:
             self._log_outcome(outcome, self._log.bind(reason=str(action.reason), **fact.fields))
 
     @staticmethod
-    def _log_outcome(outcome: Outcome, log: Any) -> None:
+    def _log_outcome(outcome: Outcome, log: Log) -> None:
         action, message = outcome.action, outcome.message
         match outcome.result:
             case Result.DONE:

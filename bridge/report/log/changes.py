@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from itertools import groupby
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from bridge.errors import SwarmError
 from bridge.model.cycle.conditions import Condition, Hold
@@ -16,7 +16,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import timestamp
-from bridge.runtime.logs import where
+from bridge.runtime.logs import Log, where
 
 MANY = 5
 """Maximum number of similar lines in a cycle; more are summarized in one, as is any outage."""
@@ -45,7 +45,7 @@ class StateLog:
         log: A structlog logger.
     """
 
-    def __init__(self, log: Any) -> None:
+    def __init__(self, log: Log) -> None:
         self._log = log
         self._states: dict[str, tuple[str, str]] = {}
         self._logged: dict[str, Condition] = {}
@@ -182,7 +182,7 @@ class Lifecycle:
         log: A structlog logger.
     """
 
-    def __init__(self, log: Any) -> None:
+    def __init__(self, log: Log) -> None:
         self._log = log
         self._error_type: type[Exception] | None = None
 
