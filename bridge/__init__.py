@@ -2,10 +2,9 @@
 
 import sys
 
-from bridge.former_paths import FormerPaths, RetiredNames
+from bridge.former_paths import FormerPaths
 
-sys.meta_path.append(FormerPaths())
-sys.meta_path.insert(0, RetiredNames())
+sys.meta_path.append(FormerPaths())  # asked last, about paths that Python has not found
 
 __version__ = "0.8.0"
 """The one source of the number. The package's metadata and the image's tag are read from here."""

@@ -5,10 +5,10 @@ Nothing is loaded until a former path or name is imported. The bridge's own code
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from importlib import import_module
-from importlib.machinery import ModuleSpec, PathFinder
+from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
 
@@ -342,7 +342,10 @@ RETIRED = {
         "remedy_of": "released.remedies",
     },
 }
-"""Maps a current module to the released names that have left it, each with its present module."""
+"""Maps a current module to the released names that have left it, each with its present module.
+
+Such a module ends with ``__getattr__ = retired_names(__name__)``.
+"""
 
 
 def retired_names(module: str) -> Callable[[str], object]:
@@ -354,33 +357,6 @@ def _retired(path: str, name: str) -> object:
     if name not in RETIRED[path]:
         raise AttributeError(f"module 'bridge.{path}' has no attribute {name!r}")
     return getattr(import_module(f"bridge.{RETIRED[path][name]}"), name)
-
-
-class RetiredNames:
-    """An import finder and loader that lets the keys of ``RETIRED`` offer their former names."""
-
-    def find_spec(
-        self, name: str, path: Sequence[str] | None = None, *_: object
-    ) -> ModuleSpec | None:
-        """Return the usual spec of such a module, with this loader; None for any other module."""
-        package, _dot, relative_path = name.partition(".")
-        if package != "bridge" or relative_path not in RETIRED:
-            return None
-        spec = PathFinder.find_spec(name, path)
-        if spec:
-            loader: Any = self
-            spec.loader_state = spec.loader
-            spec.loader = loader
-        return spec
-
-    def create_module(self, _spec: ModuleSpec) -> None:
-        """Let Python create the module object."""
-
-    def exec_module(self, module: Any) -> None:
-        """Hand the module back to its usual loader, with a fallback for the names that it lacks."""
-        module.__getattr__ = partial(_retired, module.__name__.removeprefix("bridge."))
-        module.__loader__ = module.__spec__.loader = module.__spec__.loader_state
-        module.__loader__.exec_module(module)
 
 
 class FormerPaths:
