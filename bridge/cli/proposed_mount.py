@@ -15,19 +15,21 @@ def proposed_mount(options: Options, remedy: str) -> str:
     """Return the installation's own mount, or else ``secret``. It needs no configuration.
 
     Args:
-        remedy: How to use another mount, for the warning that ``secret`` may be the wrong one.
+        remedy: How to use another mount, for the warning that this may be the wrong one.
     """
     if not options.expects_a_file:
         return DEFAULT_MOUNT
-    taken = f"Warning: the mount {DEFAULT_MOUNT}/ is proposed"
     try:
         configuration = load_without_vault(options.config, os.environ)
     except ConfigError:
-        say(f"{taken}, since {options.config} cannot be loaded. {remedy}.", err=True)
+        _warn(DEFAULT_MOUNT, f"since {options.config} cannot be loaded. {remedy}")
         return DEFAULT_MOUNT
     vault = configuration.settings.vault
     mount = own_mount(vault)
-    others = sorted(kv_mounts(configuration.desired, vault) - {mount})
-    if mount == DEFAULT_MOUNT and others:
-        say(f"{taken}, though the configuration uses {', '.join(others)}. {remedy}.", err=True)
+    if others := sorted(kv_mounts(configuration.desired, vault) - {mount}):
+        _warn(mount, f"though the configuration uses {', '.join(others)}. {remedy}")
     return mount
+
+
+def _warn(mount: str, doubt: str) -> None:
+    say(f"Warning: the mount {mount}/ is proposed, {doubt}.", err=True)

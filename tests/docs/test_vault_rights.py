@@ -212,6 +212,7 @@ def test_commands_follow_the_mount_or_warn(administrator):
 
     administrator.entry(name, "secret")
     assert "these paths are in secret/" in administrator.run("adopt", "--copy", "--dry-run").stderr
+    assert converted(*from_file) == (MOUNT, True)
 
     administrator.entry(name)
     administrator.edit(
