@@ -78,7 +78,7 @@ def _of_former_entry(versions: Sequence[SecretVersion], swarm: SwarmView) -> lis
 
 
 def _usual_names(version: SecretVersion) -> list[str]:
-    return [name_of_file(version.secret, file) for file in version.files]
+    return [version.secret, *(name_of_file(version.secret, file) for file in version.files)]
 
 
 def name_marks(

@@ -14,7 +14,7 @@ from bridge.model.swarm.service import STACK, Reference
 from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import grouped
 from bridge.model.versions.labels import INSTANCE
-from bridge.model.versions.names import is_hand_made, names_by_hand
+from bridge.model.versions.names import names_by_hand
 from bridge.setup.databases import seems_a_database, seems_a_redis
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret
 
@@ -108,11 +108,7 @@ def _exclusions(
 
 
 def _entry_of(docker_name: str, desired: Desired) -> DesiredSecret | None:
-    for entry in desired.secrets:
-        # A new entry of that name would clash with one that has `files`, too.
-        if match_name(entry, docker_name) or is_hand_made(entry.name, docker_name):
-            return entry
-    return None
+    return next((entry for entry in desired.secrets if match_name(entry, docker_name)), None)
 
 
 def _is_a_bridge(service: Spec) -> bool:

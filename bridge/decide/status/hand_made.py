@@ -20,10 +20,11 @@ from bridge.model.cycle.conditions import HandMadeUse, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.same_content import same_content
-from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.text.times import moment
 
 
 def report_hand_made(
@@ -116,10 +117,16 @@ def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVer
 
     same_ids = same_content(current, older)
     same = [v for v in usable if v.id in same_ids or v.identity == current.identity]
+    first = min(same, key=by_order)
     # The label still knows of a former value whose version was pruned.
     has_replaced = bool(current.since and current.since.rotated)
     has_replaced |= any(version not in same and not version.adopted for version in older)
-    return has_replaced and min(version.created for version in same) > docker_secret.created
+    if has_replaced:
+        return first.created > docker_secret.created
+    # Vault may have had a rotation before the bridge mirrored anything. Nobody has compared those
+    # versions, so any later write counts.
+    is_later_write = first.identity.version > 1 and not first.adopted
+    return is_later_write and moment(first.identity.created) > docker_secret.created
 
 
 def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[SecretVersion]) -> Steps:
@@ -132,7 +139,9 @@ def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[Secre
     if entry is None:
         forget = Step("let the bridge forget the secret", Command("forget"), when="you rotate it")
         return Step(f"restore the entry {hand_made.secret}"), take_away, forget
-    if any(version.id in service.secret_ids for version in versions):
+    match = match_name(entry, docker_secret.name)
+    present = service.references_to(version.id for version in versions)
+    if match and any(reference.file == match.file for reference in present):
         # A service has one version of a secret at a time, so `adopt` would refuse this one.
         return take_away, Step(f"give {docker_secret.name} an entry of its own")
     if docker_secret.name in dict(entry.aliases).values():
@@ -146,7 +155,6 @@ def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[Secre
         first, *further = _adoption_steps(entry, docker_secret)
         return (*steps, replace(first, then=False), *further)
     text = f"list {service.name} below `secrets.{entry.name}.services`"
-    match = match_name(entry, docker_secret.name)
     if match and not match.is_replaceable:
         text += f", and {docker_secret.name} in `adopt_names`"
     return (*steps, Step(text))

@@ -75,7 +75,10 @@ def adoptable_for(
     names = []
     for docker_secret in swarm.secrets:
         match = match_name(secret, docker_secret.name)
-        if match and not match.file:  # one of several files is no version by itself
+        if match is None or match.file:
+            continue  # one of several files is no version by itself
+        # The guard would refuse the whole entry for a leftover, which does no harm.
+        if match.is_adoptable or docker_secret.id in swarm.used_ids:
             names.append(docker_secret.name)
     named = made_for(instance, secret.name, (*patterns, *names), swarm)
     return [each for each in named if not is_of_another(secret, each.name, owners)]

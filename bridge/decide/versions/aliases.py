@@ -130,7 +130,8 @@ def _due_version(
     *,
     urgent: bool,
 ) -> SecretVersion | None:
-    usable = _usable_versions(target, urgent=urgent, readable=_readable_again(target, context))
+    readable = _readable_again(target, context)
+    usable = _usable_versions(target, context.swarm, urgent=urgent, readable=readable)
     proven = next((version for version in usable if version.may_be_followed), None)
     # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
     is_redeployed = proven is not None and _lacks_a_service(target, context.swarm)
@@ -171,7 +172,7 @@ def _readable_again(target: Target, context: Context) -> set[str]:
 
 
 def _usable_versions(
-    target: Target, *, urgent: bool, readable: Collection[str] = ()
+    target: Target, swarm: SwarmView, *, urgent: bool, readable: Collection[str] = ()
 ) -> list[SecretVersion]:
     """Return the versions that an alias may be switched to, newest first."""
     usable = []
@@ -179,11 +180,25 @@ def _usable_versions(
         facts = replace(target.facts_of(version), is_read_again=version.id in readable)
         if not is_usable(version, Purpose.ROLLOUT, facts):
             continue
-        # A deploy would give it to the service that it is quarantined for.
-        if version.quarantined and not (urgent and version.may_be_followed):
+        if _is_kept_from_deploys(version, target, swarm) and not (
+            urgent and version.may_be_followed
+        ):
             continue
         usable.append(version)
     return usable
+
+
+def _is_kept_from_deploys(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
+    """Return whether the alias would bring a version to a service that must not have it."""
+    for service_id in version.quarantined_for:
+        service = swarm.service_by_id.get(service_id)
+        if service is None or version.id not in target.adoption_marks_for(service_id):
+            return True
+        # An adoption only spares the service a restart, which a switch costs if it has the alias.
+        aliases = swarm.aliases_of(version.instance, version.secret)
+        if any(alias.id in service.docker_ids for alias in aliases):
+            return True
+    return False
 
 
 def _lacks_a_service(target: Target, swarm: SwarmView) -> bool:
@@ -281,4 +296,4 @@ def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool
     if has_failed:
         return False  # a service has failed on it, so the retry budget decides on the next (I11)
     # A newer one that is on trial may yet bring its value along.
-    return [aliases.due] == _usable_versions(target, urgent=False)[:1]
+    return [aliases.due] == _usable_versions(target, swarm, urgent=False)[:1]

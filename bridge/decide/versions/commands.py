@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose
+from bridge.model.stored.history import without_adoption_marks
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.stored.same_content import with_other_content
@@ -96,7 +97,9 @@ def former_of(
         vault_is_ahead: Whether the version to leave is one that is not mirrored yet.
     """
     current, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
-    last_good = next((v for v in earlier if v.has_served and not v.quarantined), None)
+    # An adoption's quarantine for a forgotten service says nothing against a version.
+    rejected_ids = {v.id for v in without_adoption_marks(versions) if v.quarantined}
+    last_good = next((v for v in earlier if v.has_served and v.id not in rejected_ids), None)
 
     def facts(version: SecretVersion) -> Facts:
         return replace(
@@ -107,7 +110,7 @@ def former_of(
 
     targets = rollback_targets(earlier, current, Purpose.COMMAND, facts)
     # One that was rolled back by hand for some service comes last.
-    return min(targets, key=lambda version: version.quarantined, default=None)
+    return min(targets, key=lambda version: version.id in rejected_ids, default=None)
 
 
 def preceding(

@@ -29,7 +29,7 @@ class NameMatch:
     """A Docker secret's name that belongs to an entry; the flags are the columns of the table.
 
     Attributes:
-        file: The entry's file that it stands for; empty if the entry has no ``files``.
+        file: The entry's file that it stands for; empty for the whole entry.
     """
 
     file: str
@@ -46,10 +46,13 @@ def match_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
     former = secret.former_names
     listed = [file for name, file in former.items() if fnmatchcase(docker_name, name)]
     versioned = [file for name, file in former.items() if is_hand_made(name, docker_name)]
-    if not (listed or versioned):
-        return None
-    file = (versioned or listed)[0]
-    return NameMatch(file=file, is_adoptable=bool(listed), is_replaceable=bool(versioned))
+    if listed or versioned:
+        file = (versioned or listed)[0]
+        return NameMatch(file=file, is_adoptable=bool(listed), is_replaceable=bool(versioned))
+    if is_hand_made(secret.name, docker_name):
+        # The entry has ``files``, and this one may hold several of them together.
+        return NameMatch(file="", is_adoptable=False, is_replaceable=False)
+    return None
 
 
 def name_patterns(secret: DesiredSecret) -> list[str]:

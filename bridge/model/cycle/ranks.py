@@ -161,7 +161,6 @@ class Rank(IntEnum):
         "a former credential cannot be revoked",
         "It may still work, even if the secret has left the configuration.",
     )
-    UNMAPPED = ("the secret has left the configuration", "Nothing below is kept up for it.")
     ALIAS_BEHIND = (
         "the alias lacks the version",
         "The next deploy would bring a former value back.",
@@ -178,6 +177,7 @@ class Rank(IntEnum):
         "a rotation has passed by a service that keeps a hand-made Docker secret",
         "It holds up no update either, and all other services may have the new value.",
     )
+    UNMAPPED = ("the secret has left the configuration", "Nothing below is kept up for it.")
     STALE_DEPLOY = (
         "a deploy named a retired version, or none",
         "This is the first of the warnings, since the next deploy does it again.",

@@ -351,7 +351,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
         yield from (reference["SecretID"] for reference in record.before)
     # These lead to its hand-made Docker secrets once the entry is gone.
     yield from map(docker_name_key, listed_names(version))
-    if version.adopted:
+    if version.adopted or version.file:
         yield from _keys_of_name(version.secret)
     for deploy in version.deploys.values():
         yield docker_name_key(deploy.named)

@@ -459,7 +459,8 @@ class SwarmView:
         if not by_name:
             return ()
         # Only a pattern needs a look at all names.
-        candidates = self.hand_made_named(by_name if name_patterns(secret) else secret.known_as)
+        names = by_name if name_patterns(secret) else (secret.name, *secret.known_as)
+        candidates = self.hand_made_named(names)
         return tuple(each for each in candidates if match_name(secret, each.name))
 
     def hand_made_named(self, names: Iterable[str]) -> list[DockerSecret]:

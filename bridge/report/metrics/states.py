@@ -11,7 +11,7 @@ from prometheus_client.core import GaugeMetricFamily
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.rollout import RolloutStatus
-from bridge.model.reasons import NOT_CONFIGURED, State
+from bridge.model.reasons import NOT_CONFIGURED, Reason, State
 from bridge.model.reporting.outage import Outage
 from bridge.model.reporting.vitals import words_of_vault
 from bridge.model.swarm.view import SwarmView
@@ -58,7 +58,7 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
     plan, world = report.plan, report.world
     if plan is None or world is None:
         return
-    unmapped = sum(not NOT_CONFIGURED.isdisjoint((c.reason, c.cause)) for c in plan.conditions)
+    unmapped = sum(map(_is_unmapped, plan.conditions))
     conditions = tuple(c for c in plan.conditions if c.reason not in NOT_CONFIGURED)
     yield gauge(names.UNMAPPED, ((), unmapped))
     audit = world.swarm.audit
@@ -85,6 +85,12 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
     )
     yield from _lease_gauges(conditions)
     yield _unchecked_gauge(bridge_state, conditions)
+
+
+def _is_unmapped(condition: Condition) -> bool:
+    if condition.reason == Reason.HAND_MADE_IN_USE:
+        return not condition.kind  # only an entry gives a source type
+    return not NOT_CONFIGURED.isdisjoint((condition.reason, condition.cause))
 
 
 def _failure_gauges(

@@ -128,7 +128,8 @@ def _state(status: SecretStatus) -> tuple[str, str]:
         return State.DEGRADED, Reason.SERVICE_UNHEALTHY  # until the update has repaired it
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason
-    if status.reason == Reason.HAND_MADE_IN_USE and status.rollout == "held":
+    is_kept = any(service.reason == Reason.HAND_MADE_IN_USE for service in status.services)
+    if is_kept and status.rollout == "held":
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
     reasons = (status.reason, *(service.reason for service in status.services))

@@ -48,3 +48,9 @@ def test_all_agree_on_the_names_and_the_guard_allows_some(name, is_found, may_ad
         docker_secrets=swarm.secret_by_id,
     )
     assert bool(allowance.movable) == may_replace
+
+
+def test_an_unused_leftover_that_the_guard_would_refuse_is_not_adopted():
+    swarm = world_of(document(1), [foreign("pw"), foreign("pw_v1")]).swarm
+    found = adoptable_for(ENTRY, "default", swarm, patterns=(), owners={})
+    assert [docker_secret.name for docker_secret in found] == ["pw"]

@@ -164,11 +164,35 @@ def test_each_name_of_the_entry_counts_until_it_is_forgotten(name):
     assert not may_revoke(stack)
     assert not stack.version("user_v1").unused
     (pay,) = stack.plan.conditions[1].services
+    assert "restore the entry db" in status_json(stack.plan.conditions)["secrets"][1]["to_do"]
     assert (pay.name, pay.state, pay.reason) == ("pay", State.HELD, Reason.HAND_MADE_IN_USE)
 
     stack.ask("forget")
     stack.cycles_come_to_rest()
     assert stack.version("user_v1").unused
+
+
+def test_the_name_of_an_entry_with_files_counts_too():
+    stack = Stack("password", "user")
+    deploy_by_hand(stack, "pay")
+    stack.rotate("p2")
+    assert (stack.condition.state, stack.condition.reason) == (State.HELD, Reason.HAND_MADE_IN_USE)
+    assert former(stack) == "in use"
+
+
+@pytest.mark.parametrize("state", [State.SYNCED, State.HELD])
+def test_a_new_value_before_the_first_mirror_passes_the_service_by(state):
+    stack = Stack(hand_made=True)
+    (db,) = stack.desired.secrets
+    stack.desired = replace(stack.desired, secrets=(replace(db, services=()),))
+    stack.tick()
+    if state == State.HELD:
+        stack.write("p2")
+    stack.cycles_come_to_rest()
+    assert {(s.state, s.reason) for s in stack.condition.services} == {
+        (state, Reason.HAND_MADE_IN_USE)
+    }
+    assert Status(stack.desired, stack.former, stack.plan).rows["db"].state == state
 
 
 def test_the_docker_secret_of_another_entry_is_not_a_version():

@@ -23,14 +23,17 @@ FILE = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
 class MovedIn(Stack):
     """``api`` has db_v4, whose value is in Vault. ``pay`` was left on db_v2 of four."""
 
-    def __init__(self):
+    def __init__(self, *leftovers):
         Bench.__init__(self)
         template = Stack(hand_made=True).desired
         (secret,) = template.secrets
         self.aliases = secret.aliases
         self.desired = replace(template, secrets=(replace(secret, services=()),))
         self.write("p4")
+        for name in leftovers:
+            self.swarm.create_secret(name, Concealed(b"p0"), {})
         for number in (1, 2, 3, 4):
+            self.tick()
             self.swarm.create_secret(f"db_v{number}", Concealed(f"p{number}".encode()), {})
             self.tick()
         self.swarm.deploy("api", 1, "rollback", secrets=self.naming("db_v4"))
@@ -39,6 +42,7 @@ class MovedIn(Stack):
             self.tick()
         created = self.look_at_all().vault.at(KvPath("", "kv", "db")).versions[1].created
         adopted = [Adopted(self.id_of(f"db_v{number}")) for number in (1, 2, 3)]
+        adopted += [Adopted(self.id_of(name)) for name in leftovers]
         adopted.append(Adopted(self.id_of("db_v4"), 1, created))
         Operator(self.swarm, self.desired, clock=self.clock).adopt({"db": adopted}, "")
         self.cycles_come_to_rest()
@@ -136,3 +140,16 @@ def test_a_service_that_fails_on_its_hand_made_secret_is_not_called_normal():
     assert swarm.state_of_pay == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
     assert "normal" not in swarm.condition.message
     assert "vault-bridge resume db" in next_step(swarm.condition)
+
+
+def test_a_rollback_after_the_first_rotation_returns_to_the_current_value_of_the_move():
+    swarm = MovedIn()
+    swarm.rotate("p5")
+    swarm.ask("rollback", None)
+    swarm.seconds_pass(30)
+    assert swarm.alias == "p4"
+    assert "db_v4" in swarm.specs
+
+
+def test_a_leftover_with_the_aliases_name_gets_the_current_value():
+    assert MovedIn("db").alias == "p4"
