@@ -82,7 +82,7 @@ def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
     current = newest.identity, target.current
     # This includes a version that never worked: after a leak, somebody waits for its mark.
     unmarked = [v for v in older if not v.unused and v.identity not in current]
-    if newest.good:
+    if newest.may_be_followed:
         return unmarked
     if newest.id in swarm.services_by_secret:
         return []  # its services have yet to prove it
@@ -176,7 +176,7 @@ def removed_service_marks(instance: str, swarm: SwarmView) -> list[Chain]:
 def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a newer version is good, and this one is no rollback target any more."""
     versions = swarm.mirrors_of(version.instance, version.secret)
-    replaced = any(other.good and version.order < other.order for other in versions)
+    replaced = any(other.may_be_followed and version.order < other.order for other in versions)
     retired = version.leased.over if version.leased else version.declared_unused
     return replaced and bool(retired)
 

@@ -198,7 +198,7 @@ class Target:
         """Return whether no service has baked on a version, while an older good one is usable."""
         if version.leased:
             return False  # the older credential expires sooner
-        if version.good or version.baked_anywhere:
+        if version.may_be_followed or version.baked_anywhere:
             return False
         return self.proven_before(version, service_id) is not None
 

@@ -116,7 +116,7 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
 
 def _was_unproven_beside(other: SecretVersion, newest: SecretVersion, service_id: str) -> bool:
     """Return whether a service had yet to prove another secret's version."""
-    if other.good or other.has_baked(service_id):
+    if other.may_be_followed or other.has_baked(service_id):
         return False
     # A former version that came with a deploy never gets a record, however long it has worked.
     has_rollout = other.is_rolling_to(service_id) or other.rolled(service_id)

@@ -80,7 +80,7 @@ def _baselines(view: SwarmView) -> Iterator[Mapping[str, Any]]:
 
 def _has_good_since(version: SecretVersion, view: SwarmView) -> bool:
     own = view.mirrors_of(version.instance, version.secret)
-    return any(other.good and version.order <= other.order for other in own)
+    return any(other.may_be_followed and version.order <= other.order for other in own)
 
 
 class _Owners:
@@ -199,7 +199,7 @@ def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
 def _is_settled(version: SecretVersion, service_id: str) -> bool:
     """Return whether a service is known to work on a version, so that no verdict is pending."""
     doubt = version.unproven_record(service_id) or version.aside_for(service_id)
-    return not doubt and bool(version.good or version.has_baked(service_id))
+    return not doubt and bool(version.may_be_followed or version.has_baked(service_id))
 
 
 def _may_count(version: SecretVersion, service_id: str) -> bool:

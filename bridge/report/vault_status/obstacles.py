@@ -85,7 +85,7 @@ def of_untried(
     newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[Obstacle]:
     """Yield the services without replicas that alone could prove a version."""
-    if newest.good:
+    if newest.may_be_followed:
         return
     untried = (swarm.service_by_name.get(name) for name in untried_by(newest, secret, swarm))
     at_zero = [service for service in untried if service and not service.desired_tasks]

@@ -219,7 +219,7 @@ def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
     service, context = rollout.service, rollout.context
     if service.update != UpdateState.PAUSED or not exited_regularly(service, rollout.observed):
         return False
-    if not all(version.good for version in rollout.versions):
+    if not all(version.may_be_followed for version in rollout.versions):
         return True
     former = map(context.swarm.mirror_by_id.get, service.returns_to - service.secret_ids)
     return any(version and version.instance == context.instance for version in former)

@@ -170,7 +170,7 @@ class Binding:
         """The version that the service moves forward to, unless that is already good."""
         if not self.swap or self.is_rollback:
             return None
-        if self.wanted is None or self.wanted.good:
+        if self.wanted is None or self.wanted.may_be_followed:
             return None
         return self.wanted
 

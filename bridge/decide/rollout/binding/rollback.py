@@ -178,12 +178,12 @@ def _good_version_it_was_unhealthy_on(case: _Case) -> SecretVersion | None:
     mark = current.aside_for(case.service_id)
     if mark and mark.by == By.OPERATOR:
         return None  # the version that the operator chose would fail again
-    if mark and mark.by == By.SERVICE and current.good:
+    if mark and mark.by == By.SERVICE and current.may_be_followed:
         return None  # the service would alternate between two such versions for ever
     for version in case.target.mirrors:
         if version == current or version.withdrawn or version.id in case.target.ended:
             continue
-        if version.good and case.marked_by(version) == By.SERVICE:
+        if version.may_be_followed and case.marked_by(version) == By.SERVICE:
             return version
     return None
 
@@ -356,7 +356,7 @@ def _withheld_former(target: Target, current: SecretVersion) -> SecretVersion | 
 
 def return_without_resume(target: Target, service_id: str) -> Step | None:
     """Return the step back to a service's former version, if `resume` would release a newer one."""
-    good = (v for v in target.rolled_back if v.good and not target.why_withheld(v))
+    good = (v for v in target.rolled_back if v.may_be_followed and not target.why_withheld(v))
     former = target.before_rollback(service_id) or next(good, None)
     if former is None:
         return None

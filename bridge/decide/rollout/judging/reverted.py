@@ -77,7 +77,9 @@ def _excused_until(rollout: ServiceRollout, reverted: Sequence[SecretChange]) ->
         return []
     secrets = {change.secret for change in reverted}
     others = (change for change in rollout.status.changes if change.secret not in secrets)
-    return [change for change in others if not (change.record.back or change.version.good)]
+    return [
+        change for change in others if not (change.record.back or change.version.may_be_followed)
+    ]
 
 
 def judge_cut_short(rollout: ServiceRollout) -> None:
@@ -93,7 +95,7 @@ def judge_cut_short(rollout: ServiceRollout) -> None:
         if not (rollout.bindings[change.secret].on_alias and _is_cut_short(rollout, change)):
             continue
         rollout.cut_short = change.is_intact(rollout.service)
-        if change.version.good:
+        if change.version.may_be_followed:
             continue
         exited_tasks = _exits_with_working_credentials(rollout, change.version)
         if len(exited_tasks) > 1:
@@ -127,7 +129,9 @@ def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
         return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
     if not change.record.done:
         return change.record.index != service.index
-    return not version.good and fails_after_all(service, version, context.swarm, context.now)
+    return not version.may_be_followed and fails_after_all(
+        service, version, context.swarm, context.now
+    )
 
 
 def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:

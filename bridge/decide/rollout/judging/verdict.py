@@ -321,7 +321,9 @@ def _was_proved_without(rollout: ServiceRollout, change: SecretChange) -> bool:
         return False
     target = rollout.bindings[change.secret].target
     baseline = (v for v in target.mirrors if v.id in record.before_ids and v.order < version.order)
-    return any(v.good and not v.quarantined and not target.why_withheld(v) for v in baseline)
+    return any(
+        v.may_be_followed and not v.quarantined and not target.why_withheld(v) for v in baseline
+    )
 
 
 __getattr__ = retired_names(__name__)

@@ -72,7 +72,7 @@ def report_health(rollout: ServiceRollout) -> None:
         _report_unhealthy(rollout, observed.refuted or observed.crashing or observed.progress.story)
     elif rollout.status.baked_at is not None and not rollout.baked:
         for version in rollout.versions:
-            if not (version.good or version.rolled(rollout.service.id)):
+            if not (version.may_be_followed or version.rolled(rollout.service.id)):
                 rollout.report(version.secret, State.ROLLING, *observed.baking)
 
 
@@ -86,7 +86,9 @@ def report_unproven(rollout: ServiceRollout) -> None:
     if rollout.baked or service.reruns or not service.desired_tasks:
         return
     for version in rollout.versions:
-        if not (version.good or version.rolled(service.id)) and rollout.is_synced(version.secret):
+        if not (version.may_be_followed or version.rolled(service.id)) and rollout.is_synced(
+            version.secret
+        ):
             rollout.report(version.secret, State.ROLLING, Reason.ROLLING, observed.progress.text)
 
 
@@ -227,7 +229,7 @@ def _possible_causes(rollout: ServiceRollout) -> set[str]:
     """Name the secrets that changed last, and those whose version is unproven or has ended."""
     names = _changed_last(rollout)
     for version in rollout.versions:
-        if not version.good or rollout.bindings[version.secret].has_ended:
+        if not version.may_be_followed or rollout.bindings[version.secret].has_ended:
             names.add(version.secret)
     return names
 
@@ -245,7 +247,7 @@ def _changed_last(rollout: ServiceRollout) -> set[str]:
 def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
     """Say that a failing service has yet to prove a candidate; empty for any other version."""
     service, context = rollout.service, rollout.context
-    if version.good:
+    if version.may_be_followed:
         return ""
     if service.is_job and rollout.history.failed_run() and not version.leased:
         return f"; no run has worked on {version.docker_name}"
@@ -367,7 +369,7 @@ def _steps_on_retired_value(binding: Binding, former: str) -> Steps:
     Tasks may stay up on a revoked value, so nothing else would report that.
     """
     newest = binding.target.mirrors[0]
-    if newest.withdrawn or not newest.good or binding.target.why_withheld(newest):
+    if newest.withdrawn or not newest.may_be_followed or binding.target.why_withheld(newest):
         return ()  # `rollback` has warned of it, or the newest version is no known cure
     when = f"the value of {former} is revoked, or the rollback was a mistake"
     resume = Step(f"let it have {newest.docker_name} again", Command("resume"), when=when)
