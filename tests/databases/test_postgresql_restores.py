@@ -110,6 +110,7 @@ def test_a_load_without_the_group_is_named_and_the_printed_cure_works(shop, issu
     assert _everything(shop) != before
 
     cure = re.search(r"WARNING: the group .*\n(?:\w.*\n)+((?:  .*\n)+)", output)[1]
+    shop.sh(cure, code=1)  # there is no such file, so the database keeps its name
     shop.sh(cure.replace("DUMP", "dump"))
     assert "WARNING" not in shop.script("setup")
     _assert_restored(shop, before, issue()[0])

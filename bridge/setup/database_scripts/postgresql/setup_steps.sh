@@ -199,6 +199,7 @@ choose_way() {
 # Where Vault's users act as @user@, nothing in the database names their group.
 dump_needs_group() { "$is_repair" && [ "$way" != act ] && [ -z "$(find_user "$group")" ]; }
 load_command='pg_restore --create --exit-on-error --dbname postgres DUMP'
+plain_load='For a dump in plain SQL, use: createdb --owner OWNER @database@ && psql --set ON_ERROR_STOP=1 --dbname @database@ --file DUMP'
 create_lost_group() { change lost_group_statements; }
 
 # Vault gets no account yet, so that no application starts on a database that is half loaded.
@@ -212,7 +213,7 @@ refuse_until_restored() {
       "If @user@ is retired: CREATE ROLE \"@user@\" NOLOGIN;"
     step "create the group $group again, which a dump names" create_lost_group
   fi
-  refuse "The database @database@ does not exist. Load its dump, once all the users that it names exist:" "  $load_command"
+  refuse "The database @database@ does not exist. Load its dump, once all the users that it names exist:" "  $load_command" "$plain_load"
 }
 
 check_database() {
@@ -279,9 +280,13 @@ WARNING: the group $group was missing when @database@ was loaded, so each statem
 Vault's users may have rights that you had revoked, other users may have lost theirs, and row security policies may be gone.
 This script cannot see or repair that. Unless the dump is older than the first setup, load it again once this script has
 created the group. Stop the application, and keep this copy, which has all that was written since the load:
-  psql --dbname postgres --command 'ALTER DATABASE "@database@" RENAME TO "@database@_first_load"' &&
+  pg_restore --list DUMP >/dev/null &&
+    psql --dbname postgres --command 'ALTER DATABASE "@database@" RENAME TO "@database@_first_load"' &&
     $load_command
-Then run this script again.
+A dump in plain SQL stops that chain before it changes anything. Run only its psql command then, and load the dump.
+$plain_load
+Then run this script again. If the load fails, this is the way back, once you have renamed any incomplete @database@:
+  psql --dbname postgres --command 'ALTER DATABASE "@database@_first_load" RENAME TO "@database@"'
 TEXT
       ;;
   esac
