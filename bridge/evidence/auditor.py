@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import Any, Protocol
+from typing import Protocol
 
 from bridge.errors import BridgeError
 from bridge.evidence.append_only import AppendOnly
@@ -34,6 +34,7 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
+from bridge.runtime.logs import Log
 
 MOST_PENDING = 10_000
 """Most records that wait for a full disk; beyond that, the oldest are only in the log."""
@@ -99,7 +100,7 @@ class Auditor:
         *,
         write_head: Callable[[dict[str, str]], object],
         signer: Signer | None,
-        log: Any,
+        log: Log,
         clock: Callable[[], float],
         unwritten: Unwritten | None = None,
     ) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, replace
 from math import ceil, inf
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from bridge.config import Configuration
 from bridge.errors import LoginRefused, VaultError, VaultUnreachable
@@ -46,6 +46,7 @@ from bridge.report.vault_status.projection import Projection, Projector
 from bridge.report.vault_status.requests import RequestsStatus
 from bridge.report.vault_status.verdict import LEEWAY
 from bridge.runtime.clock import boot_clock
+from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
 from bridge.servers.vault.documents import Documents, Stored, TooManyStrings, WrittenMeanwhile
 from bridge.servers.vault.session import Session
@@ -129,7 +130,7 @@ class Writer:
         session: Session,
         settings: StatusSettings,
         instance: str,
-        log: Any,
+        log: Log,
         clock: Callable[[], float] = boot_clock,
     ) -> None:
         self._session, self._log, self._clock = session, log, clock
