@@ -19,7 +19,6 @@ from bridge.decide.context import Context
 from bridge.decide.decision import NOTHING, Decision, one_by_one
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unknown_kind import guessed_runs, steps_to_declare, withholds_success
-from bridge.decide.services.workers import seems_a_worker
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import may_crash_on
 from bridge.model.advice.step import Command, Step, Steps, Write
@@ -29,9 +28,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.unconfirmed import Unconfirmed
-from bridge.model.swarm.presumed_kind import unknown_until
+from bridge.model.swarm.presumed_kind import owes_a_proof, unknown_until
 from bridge.model.swarm.service import LATELY, Presumed
-from bridge.model.swarm.task_history import FAILURES
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
 
@@ -41,8 +39,10 @@ def services_in_doubt(version: SecretVersion, rollouts: Sequence[ServiceRollout]
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
         name, now = rollout.service.name, rollout.context.now
+        if owes_a_proof(rollout.service, version, rollout.context.swarm):
+            names.add(name)  # a new version settles nothing, even together with a `kind`
         if now < _doubt_ends_at(rollout, version):
-            # A service at 0 has not tried the version, so the others' proof stands.
+            # A service at 0 that owes no proof leaves the others' proof standing.
             if rollout.service.desired_tasks:
                 names.add(name)
         elif name in names and now >= _proves_at(rollout, version):
@@ -79,7 +79,7 @@ def _proves_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     ``kind: server`` ends the doubt too, but turns the same exits into failures.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
-    if service.torn or version.id not in service.secret_ids or version.is_rolling_to(service.id):
+    if not _rests_on(rollout, version):
         return inf
     if rollout.status.unhealthy or may_crash_on(version, context.swarm, context.now):
         return inf
@@ -90,17 +90,21 @@ def _proves_at(rollout: ServiceRollout, version: SecretVersion) -> float:
         return inf
     if any(task.id in rollout.observed.progress.runs.regular for task in tasks):
         return 0.0
-    return _up_since(rollout, version) + _time_to_stay_up(rollout, version)
-
-
-def _time_to_stay_up(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return the seconds after which a running task has confirmed a version."""
-    service, history, context = rollout.service, rollout.history, rollout.context
     if service.restart_delay >= LATELY and not service.is_server:
         return inf  # a timer's run may fail at its very end
-    if seems_a_worker(service, context.swarm) or any(history.ended(FAILURES, having=[version.id])):
-        return LATELY  # the task may be about to end as those before it did
-    return max(context.rollout.bake, history.steady_after)
+    # Any shorter life may be about to end as those before it did, which a deploy may have erased.
+    return _up_since(rollout, version) + LATELY
+
+
+def _rests_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether a service has finished its rollout to a version, and is not about to leave it.
+
+    A `kind` that comes together with a correction must not confirm the value that is corrected.
+    """
+    service, binding = rollout.service, rollout.bindings[version.secret]
+    if service.torn or binding.swap or binding.target.create:
+        return False
+    return version.id in service.secret_ids and not version.is_rolling_to(service.id)
 
 
 def _up_since(rollout: ServiceRollout, version: SecretVersion) -> float:

@@ -8,6 +8,7 @@ from bridge.decide.services.guess import is_timer
 from bridge.decide.services.workers import seems_a_worker
 from bridge.model.advice.step import Setting, Step, Steps
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.presumed_kind import unknown_until
 from bridge.model.swarm.service import LATELY, Service
 from bridge.model.swarm.task_history import Expected, Run
 from bridge.model.swarm.view import SwarmView
@@ -37,6 +38,8 @@ def may_need_kind(service: Service, swarm: SwarmView) -> bool:
     """Return whether a service has no ``kind``, and its next rollout may take it for a worker."""
     if service.declared is not None or service.exits:
         return False
+    if service.presumed:
+        return swarm.as_of < unknown_until(service, swarm, is_leaving=True)
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     if any(sum(run.seconds < LATELY for run in runs) > 1 for runs in runs_by_slot):
         return True

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from math import inf
 
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, Service
 from bridge.model.swarm.task_history import EXITS, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
@@ -99,12 +100,17 @@ def _was_unknown(service: Service, swarm: SwarmView) -> bool:
     record = swarm.latest_record(service)
     if record and record.run and not record.is_closed:
         return True  # it was of unknown kind when this rollout began
-    for in_spec in filter(None, map(swarm.mirror_by_id.get, service.secret_ids)):
-        versions = swarm.mirrors_of(in_spec.instance, in_spec.secret)
-        for version in (older for older in versions if older.order <= in_spec.order):
-            if version.is_unconfirmed_by(service.name):
-                return True
-            own = version.records.get(service.id)
-            if version.may_be_followed or (own and own.is_closed and not own.skipped):
-                break  # a doubt would have been labelled on this version by now
+    in_spec = filter(None, map(swarm.mirror_by_id.get, service.secret_ids))
+    return any(owes_a_proof(service, version, swarm) for version in in_spec)
+
+
+def owes_a_proof(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a version's label names a service, or has yet to inherit that name."""
+    versions = swarm.mirrors_of(version.instance, version.secret)
+    for older in (each for each in versions if each.order <= version.order):
+        if older.is_unconfirmed_by(service.name):
+            return True
+        own = older.records.get(service.id)
+        if older.may_be_followed or (own and own.is_closed and not own.skipped):
+            break  # a doubt would have been labelled on this version by now
     return False

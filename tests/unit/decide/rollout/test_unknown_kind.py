@@ -92,10 +92,8 @@ def test_a_kind_confirms_nothing_at_0():
     assert "scaled to 0" in day.status()[1].message
 
 
-@pytest.mark.parametrize(
-    ("kind", "too_short"), [(ServiceKind.SERVER, 20), (ServiceKind.WORKER, 70)]
-)
-def test_a_first_run_confirms_nothing_until_it_has_worked_as_its_kind(kind, too_short):
+@pytest.mark.parametrize("kind", [ServiceKind.SERVER, ServiceKind.WORKER])
+def test_a_first_run_confirms_nothing_until_it_has_worked_as_its_kind(kind):
     day = Day().begins_to_exit()
     day.swarm.workers["api"] = 90
     day.rotate("db2")
@@ -105,9 +103,34 @@ def test_a_first_run_confirms_nothing_until_it_has_worked_as_its_kind(kind, too_
     day.scale(0)
     day.declare(kind)
     day.scale(1)
-    day.seconds_pass(too_short)
+    day.seconds_pass(70)
     day.assert_unconfirmed()
+    if kind == ServiceKind.SERVER:
+        day.swarm.workers.clear()
+        day.ten_minutes_pass()
     assert day.awaits_freed_value() == (1, [1])
+
+
+def test_a_kind_that_comes_with_the_correction_does_not_confirm_the_typo():
+    day = with_an_unconfirmed_typo()
+    day.vault.write("db", "corrected")
+    day.declare(ServiceKind.WORKER)
+    day.restart()
+    day.until(lambda: day.spec == "corrected", 20)
+    assert day.awaits_freed_value() == (1, [1])
+
+
+def test_a_new_version_settles_nothing_together_with_a_kind():
+    day = with_an_unconfirmed_typo()
+    day.scale(0)
+    day.swarm.workers["api"] = 120
+    day.declare(ServiceKind.SERVER)
+    day.vault.write("db", "typo")
+    day.restart()
+    day.seconds_pass(10)
+    day.scale(1)
+    day.seconds_pass(40)
+    day.assert_unconfirmed()
 
 
 def test_an_unconfirmed_version_is_not_named_as_the_former_value():
