@@ -128,12 +128,15 @@ def _state(status: SecretStatus) -> tuple[str, str]:
         return State.DEGRADED, Reason.SERVICE_UNHEALTHY  # until the update has repaired it
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason
-    is_kept = any(service.reason == Reason.HAND_MADE_IN_USE for service in status.services)
-    if is_kept and status.rollout == "held":
+    if status.rollout == "held" and _has_hand_made(status):
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
     reasons = (status.reason, *(service.reason for service in status.services))
     return state, next((reason for reason in reasons if reason != Reason.UP_TO_DATE), "")
+
+
+def _has_hand_made(status: SecretStatus) -> bool:
+    return any(service.reason == Reason.HAND_MADE_IN_USE for service in status.services)
 
 
 def _has_failed(status: SecretStatus) -> bool:
