@@ -31,10 +31,9 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         ),
     },
     "sync": {
-        "Roll out new versions from Vault, and give up after ten minutes": (
-            "vault-bridge sync --timeout 10m"
+        "Wait for one team's secrets before its deploy, and give up after ten minutes": (
+            "vault-bridge sync db_password api_key --timeout 10m"
         ),
-        "Wait for one team's secrets before its deploy": "vault-bridge sync db_password api_key",
         "Carry out a plan that somebody has reviewed": "vault-bridge sync --plan plan.json",
     },
     "plan": {
