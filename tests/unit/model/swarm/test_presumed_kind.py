@@ -146,5 +146,6 @@ def test_the_rule_needs_the_key_and_a_spec_that_says_nothing():
     tasks = slot(20, 20)
     assert presumed(view(tasks), guesses_workers=True) is None
     assert presumed(view(tasks), services=(ServiceRule("api", ServiceKind.WORKER),)) is None
-    for sign in ("serves", "runs_once", "completed"):
-        assert presumed(view(tasks, replace(API, **{sign: True}))) is None
+    assert presumed(view(tasks, replace(API, serves=True))) is None
+    assert presumed(view(tasks, replace(API, runs_once=True))) is None
+    assert presumed(view(tasks, replace(API, completed=True))) is None
