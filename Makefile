@@ -141,7 +141,7 @@ test-delivery: needs-delivery recipe-tools ## Run the commands of the documents,
 ON_GUARD ?= tests/integration/test_rotation.py \
 	tests/integration/test_failure.py::test_failed_takeover_rolls_back_to_the_hand_made_secret \
 	tests/integration/test_aliases.py::test_a_hand_made_secret_is_replaced_only_after_adopt \
-	tests/integration/test_several_files.py::test_files_move_fail_and_are_pruned_together
+	tests/integration/test_several_files.py::test_files_of_a_secret_roll_fail_and_are_pruned_together
 test-guard: needs-servers ## Run a few rotations behind the guard, where any refusal is a failure
 	BRIDGE_TEST_GUARD=1 $(PYTEST) -n 4 $(ON_GUARD)
 

@@ -47,7 +47,7 @@ class Exit(IntEnum):
     CHANGES = 10  # only `plan --exit-code`
 
 
-NOT_UNDERSTOOD = (KeyError, ValueError, TypeError, AttributeError, OverflowError)
+PARSE_ERRORS = (KeyError, ValueError, TypeError, AttributeError, OverflowError)
 """The exceptions that parsing a malformed response can raise."""
 
 
@@ -71,7 +71,7 @@ class BridgeError(Exception):
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Problem:
+class ConfigProblem:
     """One error in a configuration file.
 
     Attributes:
@@ -98,7 +98,7 @@ class ConfigError(BridgeError):
 
     exit_code = Exit.USAGE
 
-    def __init__(self, problems: tuple[Problem, ...]) -> None:
+    def __init__(self, problems: tuple[ConfigProblem, ...]) -> None:
         self.problems = tuple(sorted(problems))
         super().__init__("\n".join(str(problem) for problem in self.problems))
 
@@ -217,7 +217,7 @@ class VaultRefused(VaultError):
         self.reason = reason
 
 
-class LeaseLeft(VaultRefused):
+class LeaseNotRevoked(VaultRefused):
     """A new credential cannot be used, and its revocation is not confirmed.
 
     Args:
@@ -273,5 +273,9 @@ class NotGranted(SwarmRefused):
     """The engine, or a proxy in front of it, does not permit the request. Nothing was changed."""
 
 
-NO_ANSWER = (SwarmUnreachable, AnswerLost)
+ELECTION_ERRORS = (SwarmUnreachable, AnswerLost)
 """The errors that a request can raise while the swarm's managers elect a leader."""
+
+
+# Former names, which are released.
+Problem = ConfigProblem

@@ -21,9 +21,9 @@ from docker.errors import DockerException
 from rich.console import Console
 
 from bridge.config import load
-from bridge.report.policy.rules import writes
+from bridge.report.policy.rules import setup_writes
 from tests.support.postgres import Postgres
-from tests.support.processes import ENDS_WITH_US, RunDirectory, eventually
+from tests.support.processes import DIES_WITH_PARENT, RunDirectory, eventually
 from tests.support.requirements import static_busybox, vault_binary
 from tests.support.swarm import IMAGE, Engine, PrivateSwarm
 from tests.support.vault import VaultServer
@@ -177,7 +177,7 @@ class Scene:
 
     def _grant(self, configuration: Path, only: tuple[str, ...] = ("",)) -> None:
         loaded = load(str(configuration), {})
-        for write in writes(loaded.desired, loaded.settings.vault):
+        for write in setup_writes(loaded.desired, loaded.settings.vault):
             if write.path.startswith(only):
                 self.vault.put(write.path, **dict(write.fields))
 
@@ -327,7 +327,7 @@ class Scene:
     def run_bridge(self, on_line: Callable[[dict[str, Any]], None]) -> None:
         """Run the bridge; ``on_line`` is called with each line of its log."""
         self._bridge = subprocess.Popen(
-            [*ENDS_WITH_US, *self.command("run")],
+            [*DIES_WITH_PARENT, *self.command("run")],
             stderr=subprocess.PIPE,
             text=True,
             cwd=ROOT,

@@ -12,13 +12,13 @@ import click
 
 from bridge.cli import all_commands, cli
 from bridge.cli.examples import EXAMPLES
-from bridge.cli.shared import COMMON
+from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
 from bridge.errors import Exit
 from bridge.report.log.schema import event_table, field_table, log_schema
 from bridge.report.metrics.definitions import METRICS, Metric
-from bridge.report.policy.engine import haproxy, table
-from bridge.setup.stack import template
+from bridge.report.policy.engine import engine_calls_table, haproxy_config
+from bridge.setup.stack import documented_stack_text
 from docs.man_page import man_page
 from docs.pictures import pictures
 from docs.reason_steps import with_steps
@@ -40,8 +40,8 @@ def pages() -> dict[Path, str]:
         ROOT / "docs/reference/reasons.md": with_steps(
             (ROOT / "docs/reference/reasons.md").read_text()
         ),
-        ROOT / "compose/bridge.yml": template(),
-        ROOT / "compose/haproxy.cfg": haproxy(),
+        ROOT / "compose/bridge.yml": documented_stack_text(),
+        ROOT / "compose/haproxy.cfg": haproxy_config(),
         ROOT / "docs/reference/engine-calls.md": "\n".join(_engine_calls()) + "\n",
         ROOT / "docs/reference/metrics.md": "\n".join(_metrics()) + "\n",
         ROOT / "docs/reference/commands.md": "\n".join(_commands()) + "\n",
@@ -213,7 +213,7 @@ def _metric_table(title: str, metrics: Sequence[Metric]) -> Iterator[str]:
     yield "| --- | --- | --- | --- |"
     for metric in metrics:
         labels = ", ".join(f"`{label}`" for label in metric.labels) or "-"
-        yield f"| `{metric.full}` | {metric.kind} | {labels} | {metric.text} |"
+        yield f"| `{metric.full_name}` | {metric.kind} | {labels} | {metric.text} |"
 
 
 # --- the engine calls -----------------------------------------------------------------------------
@@ -231,7 +231,7 @@ def _engine_calls() -> Iterator[str]:
         " encoded, as regular expressions, and a call has no other. Ids are whole ones."
     )
     yield ""
-    yield from table()
+    yield from engine_calls_table()
     yield ""
     yield (
         "What such a proxy does not protect from, and how to narrow it further, is in"
@@ -303,7 +303,7 @@ def _commands() -> Iterator[str]:
         " it works with. `man vault-bridge` shows this page where the manual page is installed."
     )
     yield ""
-    yield from _option_table(_option_rows(COMMON))
+    yield from _option_table(_option_rows(COMMON_OPTIONS))
     yield ""
     yield (
         'With `--json`, operators\' commands print `{"asked": …, "done": …}`; `done` is true where'
@@ -321,7 +321,7 @@ def _commands() -> Iterator[str]:
         yield ""
         yield from (line.strip() for line in (command.help or "").strip().splitlines())
         yield ""
-        rows = _option_rows([option for option in command.params if option not in COMMON])
+        rows = _option_rows([option for option in command.params if option not in COMMON_OPTIONS])
         yield from _own_options(rows, shown)
         shown[name] = rows
         yield "```sh"

@@ -10,7 +10,7 @@ import click
 
 from bridge import SUPPORTED, __version__
 from bridge.cli.examples import EXAMPLES
-from bridge.cli.shared import COMMON
+from bridge.cli.shared import COMMON_OPTIONS
 from bridge.errors import Exit
 
 _ENVIRONMENT = {
@@ -50,14 +50,14 @@ def _page(
     yield ".SH DESCRIPTION"
     yield from _paragraphs(more)
     yield ".SH OPTIONS"
-    yield from _options(COMMON, context)
+    yield from _options(COMMON_OPTIONS, context)
     yield ".SH COMMANDS"
     for name, command in commands.items():
         own = click.Context(command, info_name=name, parent=context)
         usage = " ".join(command.collect_usage_pieces(own)).removeprefix("[OPTIONS]").strip()
         yield f".SS {_text(f'vault-bridge {name} {usage}'.strip())}"
         yield from _paragraphs(cleandoc(command.help or ""))
-        yield from _options((p for p in command.params if p not in COMMON), own)
+        yield from _options((p for p in command.params if p not in COMMON_OPTIONS), own)
         yield from _examples(EXAMPLES[name])
     yield ".SH EXIT STATUS"
     yield from _terms({str(code.value): meaning for code, meaning in codes.items()})

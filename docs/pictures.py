@@ -11,17 +11,17 @@ from rich.console import Console
 from rich.terminal_theme import TerminalTheme
 from rich.text import Text
 
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, ROLL, UNUSED
 from bridge.report.status.plan import print_plan
 from bridge.report.status.table import print_status
 from bridge.report.terminal.live_lines import live_lines
-from bridge.report.terminal.progress import LiveProgress, follow
+from bridge.report.terminal.progress import LiveProgress, updated_progress
 from tests.support.page_scenes import DAY, MINUTE, NOW, Scene
 
 COLUMNS = 80
@@ -59,7 +59,7 @@ def _svg(command: str, write: Callable[[Console], None]) -> str:
 
 
 def _report(scene: Scene) -> CycleReport:
-    report = scene.known().report
+    report = scene.bridge_state().report
     assert report
     return report
 
@@ -70,7 +70,7 @@ def _plan(console: Console) -> None:
     report = _report(scene)
     assert report.plan
     assert report.world
-    forecast = foresee(scene.desired, report.world, report.plan, Memory(), NOW)
+    forecast = forecast_changes(scene.desired, report.world, report.plan, Memory(), NOW)
     print_plan(report.plan, forecast, console, max_in_flight=1)
 
 
@@ -82,13 +82,13 @@ def _sync(console: Console) -> None:
     _on_former(scene, "db_password", 20, *services)
     scene.roll("db_password", "shop_api", 20, done=3, at=12)
     scene.roll("db_password", "shop_mail", 20, done=0, at=4)
-    progress = follow(LiveProgress(), _report(scene), scene.desired.instance)
+    progress = updated_progress(LiveProgress(), _report(scene), scene.desired.instance)
     console.print(live_lines(progress, NOW, COLUMNS, 30))
 
 
 def _status(console: Console) -> None:
     error = "a task reported: task: non-zero exit (1)"
-    mark = Quarantine(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene = Scene()
     scene.kv("session_key", "shop_api", current=4, age=12 * DAY)
     scene.kv(
@@ -97,7 +97,10 @@ def _status(console: Console) -> None:
         "shop_worker",
         current=2,
         age=10 * MINUTE,
-        labels={2: {GOOD: "", aside_label("id-shop_worker"): mark.write()}, 1: {UNUSED: ""}},
+        labels={
+            2: {GOOD: "", quarantine_label_name("id-shop_worker"): mark.write()},
+            1: {UNUSED: ""},
+        },
     )
     _on_former(scene, "db_password", 2, "shop_worker")
     worker = scene.services["shop_worker"]

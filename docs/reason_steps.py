@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+from bridge.model.advice.sentences import operator_sentence, steps_as_paragraph
 from bridge.model.advice.step import Step
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.advice.words import for_operators, joined
-from bridge.model.cycle.ranks import FIRST_OF_SECRET, Rank
+from bridge.model.cycle.ranks import FIRST_SECRET_RANK, Rank
 from bridge.model.reasons import Reason
 
 _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
@@ -17,9 +17,11 @@ _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
 def with_steps(page: str) -> str:
     """Return the page with the third cell of each row, and the ranks at its end, written anew."""
     page = page.partition("\n### Each service")[0]
-    page += _rank_list("Each service", [rank for rank in Rank if rank < FIRST_OF_SECRET])
-    page += _rank_list("The whole secret", [rank for rank in Rank if rank >= FIRST_OF_SECRET])
-    return _ROW.sub(lambda row: f"{row[1]}{joined(USUAL_STEPS[Reason(row[2])], _sentence)} |", page)
+    page += _rank_list("Each service", [rank for rank in Rank if rank < FIRST_SECRET_RANK])
+    page += _rank_list("The whole secret", [rank for rank in Rank if rank >= FIRST_SECRET_RANK])
+    return _ROW.sub(
+        lambda row: f"{row[1]}{steps_as_paragraph(USUAL_STEPS[Reason(row[2])], _sentence)} |", page
+    )
 
 
 def _rank_list(title: str, ranks: list[Rank]) -> str:
@@ -30,6 +32,6 @@ def _rank_list(title: str, ranks: list[Rank]) -> str:
 def _sentence(step: Step) -> str:
     if step.page:
         step = replace(step, text=f"[{step.text}](../{step.page})", page=None)
-    text = for_operators(step, "NAME", "")
+    text = operator_sentence(step, "NAME", "")
     kinds = step.needs.value if step.needs else ", ".join(f"`{kind}`" for kind in step.kinds)
     return f"({kinds}) {text}" if kinds else text

@@ -27,7 +27,7 @@ def take(file: Path) -> None:
         chromium() as browser,
         closing(Tab(browser, viewport=viewport, color_scheme="light")) as tab,
     ):
-        server.known = page_scenes.with_overdue().known()
+        server.known = page_scenes.with_overdue().bridge_state()
         tab.page.goto(server.address)
         row = tab.page.locator(_OPEN_ROW)
         row.evaluate("details => details.open = true")

@@ -22,14 +22,14 @@ MAIN_FEATURES = {
     "test_any_engine.py": "test_credential_is_rotated_and_the_former_one_expires",
     "test_trees.py": "test_tree_mirrors_requested_paths_and_keeps_deleted_ones",
     # Rollouts; the failure is also notified
-    "test_failure.py": "test_a_failure_that_one_bridge_has_reported_recovers_under_the_next",
-    "test_several_files.py": "test_files_move_fail_and_are_pruned_together",
+    "test_failure.py": "test_new_leader_reports_recovery_of_earlier_failure",
+    "test_several_files.py": "test_files_of_a_secret_roll_fail_and_are_pruned_together",
     "test_aliases.py": "test_a_hand_made_secret_is_replaced_only_after_adopt",
-    "test_waves.py": "test_a_wrong_version_reaches_the_canary_alone",
+    "test_waves.py": "test_a_wrong_version_reaches_only_the_canary",
     "test_jobs.py": "test_finished_jobs_are_scaled_to_0_and_run_once_on_the_switched_alias",
     # Setting it up and running it
     "test_first_start.py": "test_configuration_from_init_mirrors_and_rolls",
-    "test_check.py": "test_the_printed_policy_is_enough_and_nothing_more",
+    "test_check.py": "test_printed_policy_is_sufficient_and_minimal",
     "test_guard.py": "test_references_change_only_as_configured",
     "test_leader.py": "test_stopping_leader_hands_over_at_once",
     # What operators do and see
@@ -44,7 +44,7 @@ SIMULATIONS = frozenset(
     (
         "decide/aliases/test_adopted_alias.py",
         "decide/aliases/test_aliases.py",
-        "decide/credentials/test_left_users.py",
+        "decide/credentials/test_orphaned_users.py",
         "decide/credentials/test_unrevoked.py",
         "decide/inputs/test_written_together.py",
         "decide/reuse/test_planner.py",

@@ -15,23 +15,30 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, assert_never
 
-from bridge.apply.aliases import IssuedValues, Switcher
-from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
-from bridge.apply.copies import CopyingSwarm
-from bridge.apply.dating import date_content, has_nothing_new
-from bridge.apply.earlier import ReadVersion, version_reader
+from bridge.apply.aliases import AliasSwitcher, IssuedValues
+from bridge.apply.content_dates import content_dates_of, has_only_earlier_values
+from bridge.apply.contents import (
+    ContentComparer,
+    FileContents,
+    create_version_secrets,
+    has_content,
+    same_content_labels,
+    stored_files,
+)
+from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.new_flaws import new_flaws
-from bridge.apply.removal import Remover
-from bridge.apply.replaced import replaced_by
-from bridge.apply.since import since_of
+from bridge.apply.removal import SecretRemover
+from bridge.apply.replaced_versions import versions_replaced_by
+from bridge.apply.unchanged_since import content_unchanged_since
+from bridge.apply.version_reader import ReadVersion, version_reader
 from bridge.errors import (
     AnswerLost,
     BridgeError,
     Cancelled,
     ContentRefused,
     DatabaseUnreachable,
-    LeaseLeft,
+    LeaseNotRevoked,
     LoginRefused,
     NameTaken,
     NotFound,
@@ -42,7 +49,7 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
-from bridge.model.content.flaws import described, flaws_of, warning_of
+from bridge.model.content.flaws import describe_flaws, flaws_of, warning_of
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import (
     Action,
@@ -59,58 +66,58 @@ from bridge.model.cycle.actions import (
     action_key,
 )
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.plan import Plan, renews
+from bridge.model.cycle.plan import Plan, only_renews
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_parts
-from bridge.model.stored.leased import held_by
+from bridge.model.stored.leased import split_content_and_lease
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.replaced import write_replaced
-from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
-from bridge.model.swarm.spec import scaled_to_zero, swapped
+from bridge.model.swarm.spec import scaled_to_zero, spec_with_swaps
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import (
-    ALIKE,
     CONTENT,
+    CONTENT_ORIGIN,
     FILE,
     FLAWS,
     REMADE,
     REPLACES,
-    SAME,
+    SAME_BUT_FOR_NEWLINE,
+    SAME_BYTES,
     SHAPE,
-    SINCE,
     WOKEN,
     origin_of,
 )
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.logs import where
-from bridge.servers.label_writes import amend_state, write_labels, write_state
+from bridge.runtime.logs import describe_traceback
+from bridge.servers.label_writes import update_existing_state, write_labels, write_state
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, StillRunning
 from bridge.sources.kinds import kind_of
 
-_TRIES = 3
+_MAX_UPDATE_ATTEMPTS = 3
 
 _SMALLEST_BATCH = 2
 """Fewest rollout records for one Docker secret that are written in a single request."""
 
-LONGEST = 10.0
+MAX_APPLY_SECONDS = 10.0
 """Seconds after which no further action begins."""
 
-MIRRORING = 2.0
+MIRROR_SECONDS = 2.0
 """Seconds for which one plan mirrors versions. The others follow in the next cycle."""
 
-MIRRORING_WHILE_QUEUED = 0.25
-"""Replaces ``MIRRORING`` while services wait for a turn: each rollout takes several cycles."""
+MIRROR_SECONDS_WHILE_QUEUED = 0.25
+"""Replaces ``MIRROR_SECONDS`` while services wait for a turn: each rollout takes several cycles."""
 
-COPYING = 1.0
+COPY_SECONDS = 1.0
 """Seconds for which one cycle updates the copies of labels. The others follow in the next."""
 
-COPY_AGAIN = 30.0
+COPY_RETRY_DELAY = 30.0
 """Seconds after which a refused update of copies is tried again."""
 
-MOST_REMOVALS = 100
+MAX_REMOVALS = 100
 """Most Docker secrets that are removed for one plan."""
 
 
@@ -142,20 +149,20 @@ class Applier:
     ) -> None:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
-        self._copies = CopyingSwarm(swarm, instance)
+        self._copies = SwarmWithLabelCopies(swarm, instance)
         self._swarm = swarm = self._copies
         self._instance = instance
         self._read_swarm = look
         self._on_outcome = tell
         self._clock = clock
         self._batches: dict[str, tuple[Annotate, ...]] = {}
-        self._written: set[int] = set()
-        self._mirroring = MIRRORING
-        self._mirrors_until: float | None = None
-        self._copy_again: dict[str, float] = {}
-        self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
+        self._batched_action_ids: set[int] = set()
+        self._mirror_seconds = MIRROR_SECONDS
+        self._mirror_deadline: float | None = None
+        self._copy_retry_at: dict[str, float] = {}
+        self._remover = SecretRemover(swarm, instance=instance, look=look, clock=clock)
         self.values = IssuedValues()
-        self._switcher = Switcher(
+        self._switcher = AliasSwitcher(
             vault, swarm, values=self.values, whole=whole, copies=self._copies
         )
         self._lease_manager = LeaseManager(
@@ -170,30 +177,33 @@ class Applier:
             rechecks=rechecks,
         )
 
-    def keep_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
+    def update_label_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
         """Update the copies of versions' labels; a plan for this view must not begin before.
 
         They follow from the swarm alone and change nothing that services have, so no plan lists
         them. Only a failure is reported.
         """
         now = self._clock()
-        self._copy_again = {key: at for key, at in self._copy_again.items() if at > now}
+        self._copy_retry_at = {key: at for key, at in self._copy_retry_at.items() if at > now}
         with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
-            for note in self._copies.follow(view):
-                if stopping() or self._clock() >= now + COPYING:
+            for note in self._copies.plan_copy_updates(view):
+                if stopping() or self._clock() >= now + COPY_SECONDS:
                     return
-                if action_key(note) in self._copy_again:
+                if action_key(note) in self._copy_retry_at:
                     continue
-                outcome = self._attempt(note, partial(self._copies.update, note))
+                outcome = self._attempt(note, partial(self._copies.apply_copy_update, note))
                 if outcome.result == Result.FAILED:
-                    self._copy_again[action_key(note)] = now + COPY_AGAIN
+                    self._copy_retry_at[action_key(note)] = now + COPY_RETRY_DELAY
                     self._on_outcome(outcome)
+
+    keep_copies = update_label_copies  # released name
 
     def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
         """Carry out each chain until one of its actions fails; start nothing after a stop.
 
-        No further action starts once the swarm is unreachable, or after ``LONGEST`` seconds. The
-        next cycle then follows at once. ``_turn_of`` gives the order of the chains.
+        No further action starts once the swarm is unreachable, or after ``MAX_APPLY_SECONDS``
+        seconds. The next cycle then follows at once. ``_priority_of`` gives the order of the
+        chains.
         """
         outcomes: list[Outcome] = []
         with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
@@ -205,21 +215,21 @@ class Applier:
     def _run_plan(self, plan: Plan, stopping: Callable[[], bool]) -> Iterator[Outcome]:
         # Filter before collecting finished writes: the plan was made without their results.
         chains = [chain for chain in plan.chains if not self._is_blocked(chain)]
-        deadline, removals = self._clock() + LONGEST, 0
+        deadline, removals = self._clock() + MAX_APPLY_SECONDS, 0
         for action, finish in self._writes.finished():
             if stopping():
                 return
             yield self._attempt(action, finish)
         self._remover.end_batch()
-        self._batches, self._written = _records_by_secret(chains), set()
+        self._batches, self._batched_action_ids = _rollout_records_by_secret(chains), set()
         has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
-        self._mirroring = MIRRORING_WHILE_QUEUED if has_queue else MIRRORING
-        self._mirrors_until = None
-        for chain in sorted(chains, key=_turn_of):
+        self._mirror_seconds = MIRROR_SECONDS_WHILE_QUEUED if has_queue else MIRROR_SECONDS
+        self._mirror_deadline = None
+        for chain in sorted(chains, key=_priority_of):
             if self._clock() >= deadline:
                 break
             removals += isinstance(chain[0], RemoveSecret)
-            too_many = isinstance(chain[0], RemoveSecret) and removals > MOST_REMOVALS
+            too_many = isinstance(chain[0], RemoveSecret) and removals > MAX_REMOVALS
             if not (too_many or self._is_blocked(chain)):
                 yield from self._run_chain(chain, stopping)
 
@@ -242,9 +252,9 @@ class Applier:
 
     def _has_time_to_mirror(self) -> bool:
         """Return whether this plan may mirror another version; the first call starts the time."""
-        if self._mirrors_until is None:
-            self._mirrors_until = self._clock() + self._mirroring
-        return self._clock() < self._mirrors_until
+        if self._mirror_deadline is None:
+            self._mirror_deadline = self._clock() + self._mirror_seconds
+        return self._clock() < self._mirror_deadline
 
     def _attempt(self, action: Action, operation: Callable[[], Outcome]) -> Outcome:
         try:
@@ -261,10 +271,10 @@ class Applier:
                 Result.FAILED,
                 str(error),
                 reason=_failure_reason(error),
-                lease_left=isinstance(error, LeaseLeft),
+                lease_left=isinstance(error, LeaseNotRevoked),
             )
         except Exception as error:  # noqa: BLE001 - one action must not abort the others (I8)
-            message = f"unexpected {where(error)}"
+            message = f"unexpected {describe_traceback(error)}"
             return Outcome(action, Result.FAILED, message)
 
     def _dispatch(self, action: Action) -> Outcome:
@@ -273,17 +283,17 @@ class Applier:
         self._remover.end_batch()
         match action:
             case CreateSecret():
-                return self._create(action)
+                return self._create_version(action)
             case MintGeneration():
-                return self._lease_manager.mint(action)
+                return self._lease_manager.issue(action)
             case TendGeneration():
-                return self._lease_manager.tend(action)
+                return self._lease_manager.renew_or_revoke(action)
             case Annotate():
-                return self._annotate(action)
+                return self._write_version_labels(action)
             case RollService():
-                return self._roll(action)
+                return self._roll_service(action)
             case WakeUpdater():
-                return self._wake(action)
+                return self._wake_updater(action)
             case SwitchAlias():
                 return self._switcher.switch(action)
             case NoteState():
@@ -293,70 +303,72 @@ class Applier:
 
     # --- actions ---------------------------------------------------------------------------------
 
-    def _create(self, action: CreateSecret) -> Outcome:
+    def _create_version(self, action: CreateSecret) -> Outcome:
         identity = action.identity
         try:
             kv_fields = kind_of(identity.source).read_version(self._vault, identity)
             if kv_fields is None:
                 message = f"{identity.source} was written again in the meantime"
                 return Outcome(action, Result.MOVED, message)
-            fields, lease_labels = held_by(kv_fields, action.content.lease)
+            fields, lease_labels = split_content_and_lease(kv_fields, action.content.lease)
             data = render_files(fields, action.content)
         except ContentRefused as error:
-            return self._refused(action, Reason(error.reason), error.message)
+            return self._refusal_outcome(action, Reason(error.reason), error.message)
         except VaultRefused as error:
             if error.reason == Reason.VERSION_DELETED:
                 return Outcome(action, Result.MOVED, str(error))
             raise
         flaws = list(flaws_of(fields, action.content, data))
-        comparer = Comparer(self._swarm, data)
+        comparer = ContentComparer(self._swarm, data)
         read = version_reader(self._vault)
-        if damage := new_flaws(flaws, fields, action.predecessors, read, comparer.holds):
-            return self._refused(action, Reason.CONTENT_DAMAGED, described(damage))
+        if damage := new_flaws(flaws, fields, action.predecessors, read, comparer.has_same_bytes):
+            return self._refusal_outcome(action, Reason.CONTENT_DAMAGED, describe_flaws(damage))
         labels = {**action.labels, **lease_labels}
         if warning := warning_of(flaws):
             labels[FLAWS] = warning
-        return self._mirror(action, data, labels, comparer, read)
+        return self._store_with_history_labels(action, data, labels, comparer, read)
 
-    def _mirror(
+    def _store_with_history_labels(
         self,
         action: CreateSecret,
-        data: Data,
+        data: FileContents,
         labels: dict[str, str],
-        comparer: Comparer,
+        comparer: ContentComparer,
         read: ReadVersion,
     ) -> Outcome:
         """Store accepted content, with the labels that relate it to earlier versions."""
-        if action.former and holds(self._swarm, stored_files(action, action.former), data):
+        if action.former and has_content(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
-        labels = labels | likeness(self._swarm, action, data, comparer)
+        labels = labels | same_content_labels(self._swarm, action, data, comparer)
         if action.content.lease:
-            labels |= self._lease_manager.place_label(action.content.lease.role)
-        dates = date_content(self._vault, comparer, action, data, read=read)
+            labels |= self._lease_manager.read_user_place_label(action.content.lease.role)
+        dates = content_dates_of(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()
-        since = since_of(self._vault, action, data, labels.get(SAME), read=read)
-        if since and ALIKE in labels and has_nothing_new(dates, action):
+        since = content_unchanged_since(
+            self._vault, action, data, labels.get(SAME_BYTES), read=read
+        )
+        if since and SAME_BUT_FOR_NEWLINE in labels and has_only_earlier_values(dates, action):
             since = replace(since, rotated=False)  # only a trailing newline is new
         if since:
-            labels[SINCE] = since.write()
-        if replaced := replaced_by(action, since, data, comparer):
+            labels[CONTENT_ORIGIN] = since.write()
+        if replaced := versions_replaced_by(action, since, data, comparer):
             labels[REPLACES] = write_replaced(replaced)
         return replace(self._store(action, data, labels), content_dates=dates)
 
-    def _store(self, action: CreateSecret, data: Data, labels: dict[str, str]) -> Outcome:
+    def _store(self, action: CreateSecret, data: FileContents, labels: dict[str, str]) -> Outcome:
         try:
-            created = store(self._swarm, action, data, labels)
+            created = create_version_secrets(self._swarm, action, data, labels)
         except NameTaken:
-            return self._compare_existing(action, data)
+            return self._resolve_name_clash(action, data)
         except NotGranted:
             raise
         except SwarmRefused as error:
-            return self._refused(action, Reason.SWARM_REFUSED, error.message)
+            return self._refusal_outcome(action, Reason.SWARM_REFUSED, error.message)
         return Outcome(action, Result.DONE, created=created)
 
-    def _compare_existing(self, action: CreateSecret, data: Data) -> Outcome:
+    def _resolve_name_clash(self, action: CreateSecret, data: FileContents) -> Outcome:
         """Return the outcome of a name clash: done if the existing secret is the intended one."""
         existing = [s for s in self._swarm.secrets() if _has_name(s, action.docker_name)]
         labels = (existing[0]["Spec"].get("Labels") or {}) if existing else {}
@@ -365,19 +377,19 @@ class Applier:
             # The next read of the swarm shows who holds the name.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
         first = StoredFile(existing[0]["ID"], action.docker_name)
-        if not holds(self._swarm, {labels.get(FILE, ""): first, **read_parts(labels)}, data):
+        if not has_content(self._swarm, {labels.get(FILE, ""): first, **read_parts(labels)}, data):
             message = f"{action.docker_name} exists with this version's labels and other content"
-            return self._refused(action, Reason.CONTENT_DIFFERS, message)
+            return self._refusal_outcome(action, Reason.CONTENT_DIFFERS, message)
         return Outcome(action, Result.DONE)
 
-    def _refused(self, action: CreateSecret, reason: Reason, message: str) -> Outcome:
-        verdict = Verdict(action.identity, action.content.shape, reason, message)
+    def _refusal_outcome(self, action: CreateSecret, reason: Reason, message: str) -> Outcome:
+        verdict = ContentVerdict(action.identity, action.content.shape, reason, message)
         return Outcome(action, Result.REFUSED, message, verdict)
 
-    def _annotate(self, action: Annotate) -> Outcome:
+    def _write_version_labels(self, action: Annotate) -> Outcome:
         if action.gone and action.gone & {raw["ID"] for raw in self._swarm.services()}:
             return Outcome(action, Result.MOVED, "a service is there again that was missing")
-        if id(action) not in self._written and not self._write_batch(action):
+        if id(action) not in self._batched_action_ids and not self._write_batch(action):
             write_labels(self._swarm, action.secret_id, action.put, action.drop)
         return Outcome(action, Result.DONE)
 
@@ -396,24 +408,24 @@ class Applier:
             write_labels(self._swarm, action.secret_id, put)
         except SwarmRefused:
             return False
-        self._written.update(map(id, records))
+        self._batched_action_ids.update(map(id, records))
         return True
 
-    def _wake(self, action: WakeUpdater) -> Outcome:
+    def _wake_updater(self, action: WakeUpdater) -> Outcome:
         def change(spec: dict[str, Any]) -> dict[str, Any]:
             return {**spec, "Labels": {**(spec.get("Labels") or {}), WOKEN: action.token}}
 
         return self._write_service(action, change)
 
-    def _roll(self, action: RollService) -> Outcome:
+    def _roll_service(self, action: RollService) -> Outcome:
         if action.job_index is None:
-            return self._write_service(action, partial(swapped, swaps=action.swaps))
+            return self._write_service(action, partial(spec_with_swaps, swaps=action.swaps))
 
         # A job gets one try, on the very state in which it had no task left to run.
         raw = self._swarm.service(action.service_id)
         if raw["Version"]["Index"] != action.job_index:
             return Outcome(action, Result.MOVED, "the service was changed in the meantime")
-        spec = swapped(raw["Spec"], action.swaps)
+        spec = spec_with_swaps(raw["Spec"], action.swaps)
         if action.scales_to_zero:
             spec = scaled_to_zero(spec)
         self._swarm.update_service(action.service_id, action.job_index, spec)
@@ -425,7 +437,7 @@ class Applier:
         change: Callable[[dict[str, Any]], dict[str, Any]],
     ) -> Outcome:
         """Update a service by compare-and-set, tolerating changes of its labels and scale."""
-        for attempt in range(_TRIES):
+        for attempt in range(_MAX_UPDATE_ATTEMPTS):
             raw = self._swarm.service(action.service_id)
             if fingerprint(raw["Spec"]) != action.template:
                 return Outcome(action, Result.MOVED, "the service was changed in the meantime")
@@ -436,21 +448,21 @@ class Applier:
                 self._swarm.update_service(action.service_id, raw["Version"]["Index"], spec)
                 break
             except OutOfSequence:
-                if attempt == _TRIES - 1:
+                if attempt == _MAX_UPDATE_ATTEMPTS - 1:
                     raise
         return Outcome(action, Result.DONE)
 
     def _update_state(self, action: NoteState) -> Outcome:
         is_creation = not (action.put or action.drop)
-        write = write_state if is_creation else amend_state
+        write = write_state if is_creation else update_existing_state
         if not write(self._swarm, self._instance, action.put, action.drop):
             return Outcome(action, Result.MOVED, "the state config is another than was seen")
         return Outcome(action, Result.DONE)
 
 
-def _turn_of(chain: Chain) -> int:
+def _priority_of(chain: Chain) -> int:
     """Return a chain's place in the order of a plan; chains of one place keep their order."""
-    if renews(chain):
+    if only_renews(chain):
         return 0  # nothing may let a lease expire
     if isinstance(chain[0], MintGeneration):
         return 3  # each may wait for an unresponsive database, which would delay rollbacks (I8)
@@ -459,7 +471,7 @@ def _turn_of(chain: Chain) -> int:
     return 1
 
 
-def _records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:
+def _rollout_records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:
     """Return the annotations that precede rollouts, grouped by the Docker secret's id."""
     notes = (note for *before, last in chains if isinstance(last, RollService) for note in before)
     return grouped(

@@ -10,30 +10,38 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, suppress
 from typing import Any
 
-from bridge.apply.contents import Data, holds
-from bridge.apply.copies import CopyingSwarm
+from bridge.apply.contents import FileContents, has_content
+from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.errors import ContentRefused, NameTaken, NotFound, SwarmRefused, VaultRefused
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import SwitchAlias
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label, read_former_aliases
-from bridge.model.stored.leased import held_by
+from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, COPY, RETIRING, UNUSED, WOKEN
+from bridge.model.versions.labels import (
+    ALIAS_OF,
+    ALIASED,
+    COPY,
+    QUARANTINE,
+    RETIRING,
+    UNUSED,
+    WOKEN,
+)
 from bridge.servers.label_writes import write_labels
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
-_DEPLOYED = "a deploy has named the alias in the meantime"
+_ALIAS_DEPLOYED_MESSAGE = "a deploy has named the alias in the meantime"
 
 
 class IssuedValues:
     """The values of the valid generations that have an alias, in memory only (I6)."""
 
     def __init__(self) -> None:
-        self._values: dict[str, Data] = {}
+        self._values: dict[str, FileContents] = {}
         self._once_valid: set[str] = set()
 
     @property
@@ -41,12 +49,12 @@ class IssuedValues:
         """Names of the versions whose value is kept."""
         return frozenset(self._values)
 
-    def keep(self, name: str, data: Data) -> None:
+    def keep(self, name: str, data: FileContents) -> None:
         """Keep the value of a generation that is about to be stored."""
         self._values[name] = data
         self._once_valid.discard(name)
 
-    def get(self, name: str) -> Data | None:
+    def get(self, name: str) -> FileContents | None:
         """Return the value of a version, if it is kept."""
         return self._values.get(name)
 
@@ -55,14 +63,16 @@ class IssuedValues:
         self._values.pop(name, None)
         self._once_valid.discard(name)
 
-    def forget_ended(self, valid: Collection[str]) -> None:
+    def forget_invalid(self, valid: Collection[str]) -> None:
         """Drop the values of generations that were seen to be valid and are no longer."""
         for name in self._once_valid.difference(valid):
             self.forget(name)
         self._once_valid.update(name for name in valid if name in self._values)
 
+    forget_ended = forget_invalid  # released name
 
-class Switcher:
+
+class AliasSwitcher:
     """Carries out ``SwitchAlias``.
 
     Args:
@@ -77,9 +87,9 @@ class Switcher:
         *,
         values: IssuedValues,
         whole: Callable[[], AbstractContextManager[None]],
-        copies: CopyingSwarm | None = None,
+        copies: SwarmWithLabelCopies | None = None,
     ) -> None:
-        self._copies = copies or CopyingSwarm(swarm, "")
+        self._copies = copies or SwarmWithLabelCopies(swarm, "")
         self._vault = vault
         self._swarm = swarm
         self._values = values
@@ -94,7 +104,7 @@ class Switcher:
         spec = self._swarm.secret(action.version.id)["Spec"]
         marks = {UNUSED, RETIRING}
         if not action.version.rolled_back:  # else services have returned to it all the same
-            marks.add(ASIDE)
+            marks.add(QUARANTINE)
         if not marks.isdisjoint(spec.get("Labels") or {}):
             return Outcome(action, Result.MOVED, "the version was withdrawn in the meantime")
         data = self._confirmed_value(action) if action.creates else {}
@@ -102,26 +112,26 @@ class Switcher:
             return Outcome(action, Result.MOVED, "the value of the version is no longer at hand")
         for service_id in action.previous_of:
             if not self._replace_previous_spec(service_id, action):
-                return Outcome(action, Result.MOVED, _DEPLOYED)
+                return Outcome(action, Result.MOVED, _ALIAS_DEPLOYED_MESSAGE)
         driver = (spec.get("Templating") or {}).get("Name") or ""
         try:
             with self._grace():
-                files_by_alias = self._replace(action, data, driver)
+                files_by_alias = self._replace_aliases(action, data, driver)
         except NameTaken:
             return Outcome(action, Result.MOVED, "somebody has taken the name in the meantime")
         except SwarmRefused as error:
             if "is in use" not in error.message:
                 raise
-            return Outcome(action, Result.MOVED, _DEPLOYED)
+            return Outcome(action, Result.MOVED, _ALIAS_DEPLOYED_MESSAGE)
         # A clean-up may remove an alias as soon as no spec names it, while tasks still have it.
         self._record_aliases(action.version.id, files_by_alias)
         return Outcome(action, Result.DONE)
 
-    def _confirmed_value(self, action: SwitchAlias) -> Data | None:
+    def _confirmed_value(self, action: SwitchAlias) -> FileContents | None:
         """Return the version's value if the engine confirms that it holds exactly these bytes."""
         version = action.version
         if kept := self._values.get(version.docker_name):
-            if self._holds(version, kept):
+            if self._has_content(version, kept):
                 return kept
             self._values.forget(version.docker_name)  # another bridge issued that generation
             return None
@@ -131,21 +141,21 @@ class Switcher:
         if fields is None:
             return None
         with suppress(ContentRefused):
-            content_fields, _ = held_by(fields, action.content.lease)
+            content_fields, _ = split_content_and_lease(fields, action.content.lease)
             data = render_files(content_fields, action.content)
-            if self._holds(version, data):
+            if self._has_content(version, data):
                 return data
         raise VaultRefused(
             Reason.ALIAS_OUTDATED,
             f"Vault and the configuration no longer give the bytes of {version.docker_name}",
         )
 
-    def _holds(self, version: SecretVersion, data: Data) -> bool:
+    def _has_content(self, version: SecretVersion, data: FileContents) -> bool:
         """Return whether a version has these files, as far as its Docker secrets are left."""
         if data.keys() != version.as_created.files.keys():
             return False
-        available = version.available
-        return holds(self._swarm, available, {file: data[file] for file in available})
+        available = version.available_files
+        return has_content(self._swarm, available, {file: data[file] for file in available})
 
     def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> bool:
         """Replace a service's previous spec, since a rollback to a removed secret fails (I1).
@@ -175,17 +185,19 @@ class Switcher:
                 label = former_aliases_label(recorded, files_by_alias)
                 write_labels(self._swarm, version_id, {ALIASED: label})
 
-    def _replace(self, action: SwitchAlias, data: Data, driver: str) -> dict[str, str]:
+    def _replace_aliases(
+        self, action: SwitchAlias, data: FileContents, driver: str
+    ) -> dict[str, str]:
         """Remove all aliases before creating any, so that no deploy gets files of two versions.
 
         Returns:
             The file of each alias that the version has got, by the alias's id.
         """
         version = action.version
-        copies = self._copies.for_alias_of(version)
-        others = self._copies.labels_of_others(version.secret)
+        copies = self._copies.copies_for_alias(version)
+        others = self._copies.saved_foreign_labels(version.secret)
         for alias in action.removes:
-            others[alias.name] = self._copies.save_labels_of_others(alias)
+            others[alias.name] = self._copies.save_foreign_labels(alias)
         for alias in action.removes:
             self._swarm.remove_secret(alias.id)
         for alias in action.relabels:
@@ -204,3 +216,7 @@ def _refers_to_any(spec: Mapping[str, Any], aliases: Collection[Alias]) -> bool:
     container = (spec.get("TaskTemplate") or {}).get("ContainerSpec") or {}
     secret_ids = {reference["SecretID"] for reference in container.get("Secrets") or ()}
     return any(alias.id in secret_ids for alias in aliases)
+
+
+# Former names, which are released.
+Switcher = AliasSwitcher

@@ -25,29 +25,29 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
 from bridge.apply.aliases import IssuedValues
-from bridge.apply.contents import store
+from bridge.apply.contents import create_version_secrets
 from bridge.errors import (
     AnswerLost,
     BridgeError,
     Cancelled,
     ContentRefused,
-    LeaseLeft,
+    LeaseNotRevoked,
     NameTaken,
     SwarmUnreachable,
     VaultError,
     VaultRefused,
 )
 from bridge.model.content.payload import render_files
-from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration
+from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased, custody_meta, user_label
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.user_place import USER_PLACE, UserPlace, place_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.user_location import USER_LOCATION, UserLocation, user_location_label
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant, timestamp
-from bridge.model.versions.labels import RETIRING, Origin, labels_of, origin_of
-from bridge.model.versions.source import ONE_LIFE, Ending, Identity, Source
+from bridge.model.text.times import parse_nanoseconds, timestamp
+from bridge.model.versions.labels import RETIRING, VersionOrigin, labels_of, origin_of
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
 from bridge.servers.database_login import log_in
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm.writable import WritableSwarm
@@ -58,10 +58,10 @@ from bridge.sources.kinds import kind_of
 
 _Write = Callable[[], object]
 
-_NOT_FENCED = "the leader's lease could not be renewed, so another bridge may lead"
-_NOT_OURS = "it is gone, or its lease is not ours to touch"
-_NOT_MARKED = "it is not marked for revocation"
-_USED = "something uses it again"
+_NOT_FENCED_MESSAGE = "the leader's lease could not be renewed, so another bridge may lead"
+_NOT_OURS_MESSAGE = "it is gone, or its lease is not ours to touch"
+_NOT_MARKED_MESSAGE = "it is not marked for revocation"
+_USED_AGAIN_MESSAGE = "something uses it again"
 
 
 def _precheck_refusal(action: MintGeneration, credential: NewCredential) -> str | None:
@@ -82,7 +82,7 @@ def _precheck_refusal(action: MintGeneration, credential: NewCredential) -> str 
         raise
 
 
-def _handles(generations: Iterable[Leased | None]) -> frozenset[str]:
+def _credential_ids(generations: Iterable[Leased | None]) -> frozenset[str]:
     """Return the lease ids, accessors and serial numbers of generations."""
     return frozenset(
         handle
@@ -96,8 +96,12 @@ def _handles(generations: Iterable[Leased | None]) -> frozenset[str]:
 def _reason_to_keep(action: TendGeneration, leased: Leased, view: SwarmView) -> str:
     """Return why a credential must not be revoked after all (I4); empty if it may be."""
     if not leased.retiring:
-        return _NOT_MARKED
-    return _USED if not action.even_used and view.is_used(action.secret_id, action.absent) else ""
+        return _NOT_MARKED_MESSAGE
+    return (
+        _USED_AGAIN_MESSAGE
+        if not action.even_used and view.is_used(action.secret_id, action.absent)
+        else ""
+    )
 
 
 class LeaseManager:
@@ -138,7 +142,7 @@ class LeaseManager:
 
     # --- a new generation ------------------------------------------------------------------------
 
-    def mint(self, action: MintGeneration) -> Outcome:
+    def issue(self, action: MintGeneration) -> Outcome:
         """Issue a credential, and commit it by creating the Docker secret that holds it.
 
         Until then its custody token is provisional, so a credential that is lost expires by itself.
@@ -146,7 +150,7 @@ class LeaseManager:
         Docker secret.
         """
         view = self._read_swarm()
-        generations = view.mirrors_of(self._instance, action.secret)
+        generations = view.versions_of(self._instance, action.secret)
         if any(version.identity.version >= action.version for version in generations):
             return Outcome(action, Result.MOVED, "there is a newer generation already")
         # A single static role may be rotated while this secret's services use it, since they are
@@ -156,30 +160,34 @@ class LeaseManager:
             self._vault,
             action,
             custody_meta(self._instance, action.secret),
-            partial(self._in_use, action.source, but=own_ids),
+            partial(self._is_static_password_in_use, action.source, except_ids=own_ids),
         )
         if isinstance(prepared, str):
             return Outcome(action, Result.MOVED, prepared)
         if prepared.lasting and not self._fence():
-            return Outcome(action, Result.MOVED, _NOT_FENCED)
-        self._vault.leases.held = existing_handles = _handles(m.leased for m in view.mirrors)
+            return Outcome(action, Result.MOVED, _NOT_FENCED_MESSAGE)
+        self._vault.leases.held = existing_handles = _credential_ids(
+            m.leased for m in view.versions
+        )
         with self._grace():
             return self._writes.run(
-                action, prepared.make, partial(self._accept, action, existing_handles)
+                action, prepared.make, partial(self._commit_or_revoke, action, existing_handles)
             )
 
-    def place_label(self, role: Source) -> dict[str, str]:
+    mint = issue  # released name
+
+    def read_user_place_label(self, role: Source) -> dict[str, str]:
         """Read the role of a pipeline's new lease; return the label with the place of its user."""
         try:
-            return place_label(self._vault.leases.role(role, patient=False))
+            return user_location_label(self._vault.leases.role(role, patient=False))
         except VaultError:
             return {}  # a later poll supplies it
 
-    def _accept(
+    def _commit_or_revoke(
         self, action: MintGeneration, existing_handles: frozenset[str], credential: NewCredential
     ) -> Outcome:
         """Commit a credential; revoke it if that fails, unless a generation already has it."""
-        if existing_handles & _handles([Leased.read(credential.labels)]):
+        if existing_handles & _credential_ids([Leased.read(credential.labels)]):
             raise VaultRefused(
                 Reason.VAULT_REFUSED,
                 f"the new credential of {action.source} has the lease, token or serial of an"
@@ -194,39 +202,40 @@ class LeaseManager:
             credential.let_go()
             raise  # it ends the cycle, and nothing is issued until the swarm is back
         except (BridgeError, KeyError, ValueError, TypeError) as error:
-            place = UserPlace.read(action.labels.get(USER_PLACE, ""))
-            if credential.let_go() is False or (place and place.misses_its_users):
-                raise LeaseLeft(error, credential.fields.get("username")) from None
+            user_place = UserLocation.read(action.labels.get(USER_LOCATION, ""))
+            if credential.let_go() is False or (user_place and user_place.drops_in_wrong_database):
+                raise LeaseNotRevoked(error, credential.fields.get("username")) from None
             raise
         if outcome.result != Result.DONE:
             credential.let_go()
         return outcome
 
-    def _in_use(
+    def _is_static_password_in_use(
         self,
         source: Source,
         role: str,
         created: str,
         *,
         absent: Collection[str] = (),
-        but: Collection[str] = (),
+        except_ids: Collection[str] = (),
     ) -> bool:
         """Read the swarm; return whether anything uses a static role's password: see ``InUse``.
 
         Args:
             absent: Ids of the tasks that do not count.
-            but: Ids of the Docker secrets that do not count.
+            except_ids: Ids of the Docker secrets that do not count.
         """
         view = self._read_swarm()
         return any(
             view.is_used(version.id, absent)
-            for version in view.of_static_role(source, role)
-            if version.id not in but and instant(version.identity.created) >= instant(created)
+            for version in view.versions_of_static_role(source, role)
+            if version.id not in except_ids
+            and parse_nanoseconds(version.identity.created) >= parse_nanoseconds(created)
         )
 
     def _commit(self, action: MintGeneration, credential: NewCredential) -> Outcome:
         """Create the Docker secret that holds a credential, which commits it."""
-        identity = Identity(action.source, ONE_LIFE, action.version, credential.created)
+        identity = Identity(action.source, ROLE_PATH_CREATED, action.version, credential.created)
         own_labels = {
             **labels_of(self._instance, action.secret, identity),
             **user_label(credential.fields),
@@ -241,15 +250,17 @@ class LeaseManager:
         except ContentRefused as error:
             raise VaultRefused(error.reason, error.message) from None
         if refusal := _precheck_refusal(action, credential):
-            labels[aside_label()] = Quarantine(By.FAILURE, credential.created, refusal).write()
+            labels[quarantine_label_name()] = Quarantine(
+                QuarantineCause.FAILURE, credential.created, refusal
+            ).write()
         elif action.precheck:
             accepted_by = None if refusal is None else action.precheck
-            self._rechecks.keep(action.secret, identity, credential.fields, accepted_by)
+            self._rechecks.remember_login(action.secret, identity, credential.fields, accepted_by)
         if action.aliased and action.source.is_issued_once:
             # Keep the value first: the answer to the creation may be lost.
             self._values.keep(action.docker_name, data)
         try:
-            created = store(self._swarm, action, data, labels)
+            created = create_version_secrets(self._swarm, action, data, labels)
         except NameTaken:
             # Another bridge, or an earlier attempt of ours, created it with its own custody token.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
@@ -257,123 +268,125 @@ class LeaseManager:
 
     # --- existing generations ---------------------------------------------------------------------
 
-    def tend(self, action: TendGeneration) -> Outcome:
+    def renew_or_revoke(self, action: TendGeneration) -> Outcome:
         """Renew, retire or revoke a generation."""
-        if action.step in (Tend.RENEW_LEASE, Tend.RENEW_CUSTODY):
-            write = self._renewal(action)
+        if action.step in (CredentialStep.RENEW_LEASE, CredentialStep.RENEW_CUSTODY):
+            write = self._prepare_renewal(action)
         else:
-            write = self._fenced_write(action)
+            write = self._prepare_fenced_write(action)
         if isinstance(write, str):
             return Outcome(action, Result.MOVED, write)
         done = Outcome(action, Result.DONE)
-        if action.step == Tend.RETIRE:  # the only step that writes to the swarm
+        if action.step == CredentialStep.RETIRE:  # the only step that writes to the swarm
             write()
             return done
         return self._writes.run(action, write, lambda _: done)
 
-    def _fenced_write(self, action: TendGeneration) -> _Write | str:
+    tend = renew_or_revoke  # released name
+
+    def _prepare_fenced_write(self, action: TendGeneration) -> _Write | str:
         """Read and fence; return the irreversible write, or the reason why it must not happen."""
-        if action.step == Tend.MAKE_PERMANENT:
-            write = self._renewal(action)
+        if action.step == CredentialStep.MAKE_PERMANENT:
+            write = self._prepare_renewal(action)
         else:
             view = self._read_swarm()
             labels = next((s.labels for s in view.secrets if s.id == action.secret_id), {})
             origin, leased = origin_of(labels), Leased.read(labels)
             if origin is None or leased is None or origin.instance != self._instance:
-                return _NOT_OURS
-            write = self._retire_or_revoke(action, origin, leased, view)
-        return write if isinstance(write, str) or self._fence() else _NOT_FENCED
+                return _NOT_OURS_MESSAGE
+            write = self._prepare_retire_or_revoke(action, origin, leased, view)
+        return write if isinstance(write, str) or self._fence() else _NOT_FENCED_MESSAGE
 
     # The methods below only read. Each returns the write to make, or the reason to skip it.
 
-    def _renewal(self, action: TendGeneration) -> _Write | str:
+    def _prepare_renewal(self, action: TendGeneration) -> _Write | str:
         raw = self._swarm.secret(action.secret_id)
         labels = raw["Spec"].get("Labels") or {}
         origin, leased = origin_of(labels), Leased.read(labels)
         if origin is None or leased is None or not self._is_ours(origin, leased):
-            return _NOT_OURS
+            return _NOT_OURS_MESSAGE
         if leased.retiring or leased.ended:
             return "it is being revoked"
-        if action.step == Tend.RENEW_LEASE:
+        if action.step == CredentialStep.RENEW_LEASE:
             return partial(self._vault.leases.renew, leased.lease, user=leased.user)
         return partial(self._vault.leases.renew_token, leased.accessor)
 
-    def _is_ours(self, origin: Origin, leased: Leased) -> bool:
+    def _is_ours(self, origin: VersionOrigin, leased: Leased) -> bool:
         """Return whether a Docker secret's labels name a lease that the bridge created or holds."""
         ours = origin.instance == self._instance
         return ours and origin.identity.source.lease_role(leased) is not None
 
-    def _retire_or_revoke(
-        self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
+    def _prepare_retire_or_revoke(
+        self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
         match action.step:
-            case Tend.RETIRE:
-                return self._retirement(action, view)
-            case Tend.ROTATE:
-                return self._rotation(action, origin, leased, view)
-            case Tend.REVOKE_CERTIFICATE:
-                return self._certificate_revocation(action, origin, leased, view)
+            case CredentialStep.RETIRE:
+                return self._prepare_retirement(action, view)
+            case CredentialStep.ROTATE:
+                return self._prepare_role_rotation(action, origin, leased, view)
+            case CredentialStep.REVOKE_CERTIFICATE:
+                return self._prepare_certificate_revocation(action, origin, leased, view)
             case _ if not self._is_ours(origin, leased):
-                return _NOT_OURS
-            case _ if view.is_shared(action.secret_id):
+                return _NOT_OURS_MESSAGE
+            case _ if view.is_credential_shared(action.secret_id):
                 return "another version holds the same lease"
-            case Tend.RELEASE:
-                return self._custody_release(action, leased)
+            case CredentialStep.RELEASE:
+                return self._prepare_custody_release(action, leased)
             case _:
-                return self._lease_revocation(action, leased, view)
+                return self._prepare_lease_revocation(action, leased, view)
 
-    def _retirement(self, action: TendGeneration, view: SwarmView) -> _Write | str:
+    def _prepare_retirement(self, action: TendGeneration, view: SwarmView) -> _Write | str:
         """Mark a generation as retiring. The mark is final: it is never renewed again."""
         if view.is_used(action.secret_id, action.absent):
-            return _USED
+            return _USED_AGAIN_MESSAGE
         raw = self._swarm.secret(action.secret_id)
         labels = {**(raw["Spec"].get("Labels") or {}), RETIRING: timestamp(action.at)}
         index, name = raw["Version"]["Index"], raw["Spec"]["Name"]
         return partial(self._swarm.set_secret_labels, action.secret_id, index, name, labels)
 
-    def _lease_revocation(
+    def _prepare_lease_revocation(
         self, action: TendGeneration, leased: Leased, view: SwarmView
     ) -> _Write | str:
         if reason_to_keep := _reason_to_keep(action, leased, view):
             return reason_to_keep
-        if action.step == Tend.SHORTEN:
+        if action.step == CredentialStep.SHORTEN:
             return partial(self._vault.leases.shorten, leased.lease, action.grace)
         return partial(self._vault.leases.revoke, leased.lease)
 
-    def _custody_release(self, action: TendGeneration, leased: Leased) -> _Write | str:
+    def _prepare_custody_release(self, action: TendGeneration, leased: Leased) -> _Write | str:
         """Revoke the custody token of a lease that has expired or was revoked."""
         leases = self._vault.leases
         token = leases.token(leased.accessor)
         if token is None or leases.lease(leased.lease) is not None:
             return "it is gone, or its lease is there again"
         if not leases.is_ours(token, custody_meta(self._instance, action.secret)):
-            return _NOT_OURS
+            return _NOT_OURS_MESSAGE
         return partial(leases.revoke_token, leased.accessor)
 
-    def _certificate_revocation(
-        self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
+    def _prepare_certificate_revocation(
+        self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
         """Revoke a certificate, if nothing uses it any more."""
         source = origin.identity.source
-        if source.ending != Ending.EXPIRY or not leased.serial:
-            return _NOT_OURS
-        if view.is_shared(action.secret_id):
+        if source.ending != InvalidatedBy.EXPIRY or not leased.serial:
+            return _NOT_OURS_MESSAGE
+        if view.is_credential_shared(action.secret_id):
             return "another version holds the same certificate"
         revoke = partial(kind_of(source).revoke, self._vault, source, leased)
         return _reason_to_keep(action, leased, view) or revoke
 
-    def _rotation(
-        self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
+    def _prepare_role_rotation(
+        self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
         """Rotate the role of a credential without a lease, if nothing uses it any more."""
         source, created = origin.identity.source, origin.identity.created
-        if source.ending != Ending.ROTATION or not source.holds_role(leased.role):
-            return _NOT_OURS
+        if source.ending != InvalidatedBy.ROTATION or not source.holds_role(leased.role):
+            return _NOT_OURS_MESSAGE
         if not leased.retiring:
-            return _NOT_MARKED
-        if not action.even_used and view.is_shared(action.secret_id):
+            return _NOT_MARKED_MESSAGE
+        if not action.even_used and view.is_credential_shared(action.secret_id):
             return "another secret has the same password"
-        role_versions = view.of_static_role(source, leased.role)
+        role_versions = view.versions_of_static_role(source, leased.role)
         same_password = {
             version.id for version in role_versions if version.identity.created == created
         }
@@ -383,9 +396,9 @@ class LeaseManager:
             leased,
             created,
             partial(
-                self._in_use,
+                self._is_static_password_in_use,
                 source,
                 absent=action.absent,
-                but=same_password if action.even_used else (),
+                except_ids=same_password if action.even_used else (),
             ),
         )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from bridge.apply.earlier import ReadVersion
+from bridge.apply.version_reader import ReadVersion
 from bridge.errors import VaultRefused
-from bridge.model.content.flaws import Flaw, Sign
+from bridge.model.content.flaws import DamageSign, Flaw
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -16,27 +16,29 @@ def new_flaws(
     fields: Mapping[str, object],
     predecessors: Sequence[SecretVersion],
     read: ReadVersion,
-    holds: Callable[[StoredFile, str], bool],
+    has_same_bytes: Callable[[StoredFile, str], bool],
 ) -> list[Flaw]:
     """Return the flaws that no predecessor had; none without one. Raises ``VaultError``.
 
     Args:
-        holds: Returns whether a Docker secret has the bytes of a file of the new version.
+        has_same_bytes: Returns whether a Docker secret has the bytes of a file of the new version.
     """
     remaining = list(flaws) if predecessors else []
     for version in predecessors:
-        stored = version.available
+        stored = version.available_files
         remaining = [
-            f for f in remaining if not (f.file in stored and holds(stored[f.file], f.file))
+            f
+            for f in remaining
+            if not (f.file in stored and has_same_bytes(stored[f.file], f.file))
         ]
         if remaining:
             former = _fields_of(version, read)
-            remaining = [flaw for flaw in remaining if _is_new(flaw, fields, former, version)]
+            remaining = [flaw for flaw in remaining if _is_new_flaw(flaw, fields, former, version)]
     return remaining
 
 
 def _fields_of(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
-    if version.identity.by_hand or version.identity.source.leased:
+    if version.identity.is_hand_made or version.identity.source.leased:
         return None
     try:
         return read(version.identity)
@@ -44,7 +46,7 @@ def _fields_of(version: SecretVersion, read: ReadVersion) -> Mapping[str, object
         return None  # it is deleted, or its path has left the policy
 
 
-def _is_new(
+def _is_new_flaw(
     flaw: Flaw,
     fields: Mapping[str, object],
     former: Mapping[str, object] | None,
@@ -53,7 +55,7 @@ def _is_new(
     """Return whether a flaw of a changed file is part of that change."""
     if flaw.field is None:
         return True
-    if flaw.sign == Sign.EMPTY:
+    if flaw.sign == DamageSign.EMPTY:
         return bool(former and former.get(flaw.field))  # only if it is known to have had a value
     if former is not None:
         return former.get(flaw.field) != fields[flaw.field]

@@ -12,9 +12,9 @@ A single read for all of them would go stale. These changes may happen between a
    action closes the batch.
 
 Only 3 can do harm. It could also happen with a read for each removal, since a read consists of
-several requests and takes as long as a batch. So a read is valid for ``FRESH`` seconds or ``BATCH``
-removals, whichever comes first. The loop may supply one that has served other writes for up to a
-second before (``SwarmWatch.share_full_read``).
+several requests and takes as long as a batch. So a read is valid for ``READ_VALID_SECONDS`` seconds
+or ``MAX_REMOVALS_PER_READ`` removals, whichever comes first. The loop may supply one that has
+served other writes for up to a second before (``SwarmWatcher.recent_or_new_full_read``).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bridge.decide.versions.prune import last_usable
+from bridge.decide.versions.prune import protected_rollback_target_ids
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.stored.docker_secret import StoredFile
@@ -30,10 +30,10 @@ from bridge.model.swarm.view import SwarmView
 from bridge.runtime.clock import boot_clock
 from bridge.servers.swarm.writable import WritableSwarm
 
-BATCH = 25
+MAX_REMOVALS_PER_READ = 25
 """Most removals after one read of the swarm."""
 
-FRESH = 1.0
+READ_VALID_SECONDS = 1.0
 """Seconds for which a read is valid, counted from its start."""
 
 
@@ -42,11 +42,11 @@ class _Batch:
     """A view of the swarm, with the deadline and the number of removals for which it is valid."""
 
     view: SwarmView
-    until: float
-    left: int = BATCH
+    valid_until: float
+    removals_left: int = MAX_REMOVALS_PER_READ
 
 
-class Remover:
+class SecretRemover:
     """Removes Docker secrets that nothing needs.
 
     Args:
@@ -75,30 +75,32 @@ class Remover:
     def remove(self, action: RemoveSecret) -> Outcome:
         """Remove a Docker secret, unless something needs it."""
         batch = self._batch
-        if batch is None or not batch.left or self._clock() >= batch.until:
-            until = self._clock() + FRESH
+        if batch is None or not batch.removals_left or self._clock() >= batch.valid_until:
+            until = self._clock() + READ_VALID_SECONDS
             view = self._read_swarm()
             batch = self._batch = _Batch(view, until)
-        batch.left -= 1
-        if any(stray.id == action.secret_id for stray in batch.view.litter(self._instance)):
+        batch.removals_left -= 1
+        if any(
+            stray.id == action.secret_id for stray in batch.view.removable_orphans(self._instance)
+        ):
             self._swarm.remove_secret(action.secret_id)
             return Outcome(action, Result.DONE)
         if action.one_file:
             return self._remove_file(action, batch.view)
-        version = batch.view.mirror_by_id.get(action.secret_id)
+        version = batch.view.version_by_id.get(action.secret_id)
         if version is None or version.instance != self._instance:
             return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
         if action.secret_id in batch.view.needed_ids:
             return Outcome(action, Result.MOVED, "something refers to it again")
-        versions = batch.view.mirrors_of(version.instance, version.secret)
-        if action.prunes and version.id in last_usable(versions, action.prunes):
+        versions = batch.view.versions_of(version.instance, version.secret)
+        if action.prunes and version.id in protected_rollback_target_ids(versions, action.prunes):
             return Outcome(action, Result.MOVED, "all that is newer is set aside now")
         for file in version.files.values():  # parts last: a crash leaves strays, not half a version
             self._swarm.remove_secret(file.id)
         return Outcome(action, Result.DONE)
 
     def _remove_file(self, action: RemoveSecret, view: SwarmView) -> Outcome:
-        versions = view.mirrors_of(self._instance, action.secret)
+        versions = view.versions_of(self._instance, action.secret)
         file = StoredFile(action.secret_id, action.docker_name)
         version = next(
             (candidate for candidate in versions if file in candidate.files.values()), None
@@ -109,3 +111,7 @@ class Remover:
             return Outcome(action, Result.MOVED, "something refers to it again")
         self._swarm.remove_secret(file.id)
         return Outcome(action, Result.DONE)
+
+
+# Former names, which are released.
+Remover = SecretRemover

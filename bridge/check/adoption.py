@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bridge import encode
-from bridge.decide.versions.adoption import never_adopted
-from bridge.model.advice.table import UNLIST_REPLACED
-from bridge.model.advice.words import in_words
+from bridge.decide.versions.adoption import why_not_adoptable
+from bridge.model.advice.sentences import format_steps
+from bridge.model.advice.table import UNMAP_REPLACED_SECRET
 from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -28,14 +28,14 @@ def hold_message(
     hand_made = [
         reference
         for reference in service.references
-        if reference.target in targets and not view.is_a_bridges(reference.secret_id)
+        if reference.target in targets and not view.is_managed(reference.secret_id)
     ]
     if hold.reason != Reason.TARGET_TAKEN:
         return f"{hold.reason}: {hold.message}"
     if not hand_made:
-        return f"{hold.reason}: {hold.message}; {in_words([UNLIST_REPLACED])}"
+        return f"{hold.reason}: {hold.message}; {format_steps([UNMAP_REPLACED_SECRET])}"
     name, target = hand_made[0].secret_name, hand_made[0].target
-    if never_adopted(secret):
+    if why_not_adoptable(secret):
         step = "list it in `adopt_names`"
     else:
         step = f"run `{encode.shell('vault-bridge', 'adopt', secret.name, '--pattern', name)}`"

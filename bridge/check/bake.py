@@ -25,8 +25,8 @@ def check_bake(
     container = raw["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
     check = health_check_of(container, image) or container.get("Healthcheck")
     needed = time_to_fail({**container, "Healthcheck": check})
-    bake = max(rollout.bake_for(service.unhealthy_after), service.monitor)
-    if service.exits or needed <= bake:
+    bake = max(rollout.bake_and_proof_seconds(service.unhealthy_after), service.monitor)
+    if service.runs_to_completion or needed <= bake:
         return
     if rollout.bake < DEFAULT_BAKE:
         remedy = "raise `rollout.bake`"

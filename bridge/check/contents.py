@@ -19,29 +19,29 @@ from bridge.model.content.fields import text_of
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.stored.leased import held_by
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Identity, Source
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.observe.vault.read import look_at_vault
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.observe.vault.read import read_vault_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
 _DETECTABLE_BY_NAMES = frozenset(
     (Reason.FIELD_MISSING, Reason.FIELD_NOT_TEXT, Reason.FORMAT_CANNOT_HOLD)
 )
 """Refusals that field names alone can reveal; all others need the values."""
 
-MOST_LINES = 20
+MAX_POLICY_LINES = 20
 """Maximum policy lines in one finding."""
 
 
-Places = Mapping[str, DesiredSecret]
+SecretsByConfigKey = Mapping[str, DesiredSecret]
 """Secrets by the key of the configuration that they come from."""
 
 
@@ -60,7 +60,7 @@ def check_values(
     for identity, secrets in _current_versions(view, desired, now):
         yield from _check_value(vault, identity, secrets, damage)
     tree_secrets = _tree_secrets(view, swarm, desired, now) if desired.trees else {}
-    documents = look_at_vault(vault, Units(tuple(tree_secrets)), now).paths
+    documents = read_vault_view(vault, ReadUnits(tuple(tree_secrets)), now).paths
     for source, secrets in tree_secrets.items():
         document = documents[source]
         if isinstance(document, Unreadable):
@@ -75,10 +75,10 @@ def check_values(
 
 def _tree_secrets(
     view: VaultView, swarm: Swarm, desired: Desired, now: float
-) -> Mapping[Source, Places]:
+) -> Mapping[Source, SecretsByConfigKey]:
     """Return the secrets that the trees currently resolve to, by source."""
     try:
-        swarm_view = look_at_swarm(swarm, desired.instance, now)
+        swarm_view = read_swarm_view(swarm, desired.instance, now)
     except SwarmError:
         return {}  # the check of the swarm reports that
     by_source: defaultdict[Source, dict[str, DesiredSecret]] = defaultdict(dict)
@@ -93,12 +93,14 @@ def _tree_key(secret: DesiredSecret, desired: Desired) -> str:
     """Return the key of the tree that a secret belongs to."""
     for number, tree in enumerate(desired.trees):
         path = tree.place.path_of(secret.source)
-        if path is not None and tree.has(path) and tree.name_of(path) == secret.name:
+        if path is not None and tree.includes(path) and tree.name_of(path) == secret.name:
             return f"trees.{number}"
     return "trees"
 
 
-def check_names(vault: Vault, view: VaultView, desired: Desired, now: float) -> Iterator[Finding]:
+def check_field_names(
+    vault: Vault, view: VaultView, desired: Desired, now: float
+) -> Iterator[Finding]:
     """Report on the content of each current version by the names of its fields, without values."""
     lacking: list[Rule] = []
     for identity, secrets in _current_versions(view, desired, now):
@@ -112,18 +114,18 @@ def check_names(vault: Vault, view: VaultView, desired: Desired, now: float) -> 
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
     if lacking:
-        shown, more = lacking[:MOST_LINES], len(lacking) - MOST_LINES
+        shown, more = lacking[:MAX_POLICY_LINES], len(lacking) - MAX_POLICY_LINES
         others = f", and {more} more of this kind" if more > 0 else ""
         message = (
             "the values were not checked, since the bridge's token may not see the names of fields."
             f" `check --values` reads each value instead{others}"
         )
-        yield Finding(Level.NOTE, "vault", message + to_grant(*shown))
+        yield Finding(Level.NOTE, "vault", message + missing_rules_suffix(*shown))
 
 
 def _current_versions(
     view: VaultView, desired: Desired, now: float
-) -> Iterator[tuple[Identity, Places]]:
+) -> Iterator[tuple[Identity, SecretsByConfigKey]]:
     """Yield the current version of each versioned source, with the secrets built from it."""
     for source, document in view.paths.items():
         secrets = {f"secrets.{s.name}": s for s in desired.secrets if s.source == source}
@@ -134,7 +136,9 @@ def _current_versions(
             yield current, secrets
 
 
-def _check_outline(vault: Vault, identity: Identity, secrets: Places) -> Iterator[Finding]:
+def _check_outline(
+    vault: Vault, identity: Identity, secrets: SecretsByConfigKey
+) -> Iterator[Finding]:
     """Check a version's outline: its field names, with placeholders for their values."""
     outline = kind_of(identity.source).outline(vault, identity)
     if outline is None:
@@ -164,7 +168,7 @@ def _failing_format(outline: Mapping[str, Any], content: Content) -> Format:
 
 
 def _check_value(
-    vault: Vault, identity: Identity, secrets: Places, damage: DamageCheck
+    vault: Vault, identity: Identity, secrets: SecretsByConfigKey, damage: DamageCheck
 ) -> Iterator[Finding]:
     source = identity.source
     try:
@@ -182,7 +186,7 @@ def _check_value(
         return
     for where, secret in secrets.items():
         try:
-            content, _ = held_by(fields, secret.content.lease)
+            content, _ = split_content_and_lease(fields, secret.content.lease)
             files = render_files(content, secret.content)
         except ContentRefused as error:
             yield _refusal_finding(error, identity, where, secret, Level.ERROR)
@@ -208,5 +212,9 @@ def _refusal_finding(
     return Finding(level, f"{where}.{key}", message, code, cause=cause)
 
 
-def _hold_finding(secrets: Places, reason: str, message: str) -> Finding:
+def _hold_finding(secrets: SecretsByConfigKey, reason: str, message: str) -> Finding:
     return Finding(Level.ERROR, ", ".join(secrets), f"{reason}: {message}", Exit.HELD)
+
+
+# Former names, which are released.
+check_names = check_field_names

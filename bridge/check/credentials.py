@@ -11,7 +11,7 @@ from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding
 from bridge.model.vault.view import VaultView
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -24,7 +24,7 @@ def check_credentials(
         return
     swarm_view = None
     with suppress(BridgeError):  # reported by the check of the swarm
-        swarm_view = look_at_swarm(swarm, desired.instance, now)
+        swarm_view = read_swarm_view(swarm, desired.instance, now)
     yield from check_outage(vault, view, desired, now, swarm=swarm_view)
     if swarm_view:
         yield from check_moved_users(swarm_view, view, desired.instance)

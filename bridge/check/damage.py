@@ -6,20 +6,20 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache, partial
 
-from bridge.apply.contents import Comparer, Data
-from bridge.apply.earlier import version_reader
+from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.new_flaws import new_flaws
+from bridge.apply.version_reader import version_reader
 from bridge.check.causes import refused_content
-from bridge.decide.versions.damaged import predecessors
+from bridge.decide.versions.damaged import versions_to_compare_flaws
 from bridge.errors import Exit, SwarmError, VaultError
+from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.content.flaws import described, flaws_of, warning_of
+from bridge.model.content.flaws import describe_flaws, flaws_of, warning_of
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.versions.source import Identity
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -31,7 +31,7 @@ class DamageCheck:
         self._vault = vault
         self._swarm = swarm
         self._instance = instance
-        self._read_swarm = cache(partial(look_at_swarm, swarm, instance, now))
+        self._read_swarm = cache(partial(read_swarm_view, swarm, instance, now))
 
     def finding(
         self,
@@ -39,7 +39,7 @@ class DamageCheck:
         secret: DesiredSecret,
         identity: Identity,
         fields: Mapping[str, object],
-        files: Data,
+        files: FileContents,
     ) -> Finding | None:
         """Return the finding on a version's flaws; None if it has none worth a word."""
         flaws = list(flaws_of(fields, secret.content, files))
@@ -48,16 +48,16 @@ class DamageCheck:
         damage = []
         with suppress(SwarmError, VaultError):  # other checks report these
             view = self._read_swarm()
-            versions = view.mirrors_of(self._instance, secret.name)
-            earlier = predecessors(secret.name, identity, versions, view)
-            holds = Comparer(self._swarm, files).holds
+            versions = view.versions_of(self._instance, secret.name)
+            earlier = versions_to_compare_flaws(secret.name, identity, versions, view)
+            holds = ContentComparer(self._swarm, files).has_same_bytes
             damage = new_flaws(flaws, fields, earlier, version_reader(self._vault), holds)
 
         reason = Reason.CONTENT_DAMAGED
         subject = f"{reason}: version {identity.version} of {identity.source}"
         if damage:
-            steps = in_words(USUAL_STEPS[reason], secret.name)
-            message = f"{subject}: {described(damage)}; {steps}"
+            steps = format_steps(USUAL_STEPS[reason], secret.name)
+            message = f"{subject}: {describe_flaws(damage)}; {steps}"
             cause = refused_content(secret.name, reason)
             return Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
         warning = warning_of(flaws)

@@ -11,32 +11,33 @@ from rich.filesize import decimal
 from bridge.model.configuration.settings import Settings
 from bridge.model.text.times import duration_text
 from bridge.observe.vault import requests, trigger
-from bridge.observe.vault.pace import Load, Pace, Part, pace_of
+from bridge.observe.vault.pace import LoadShare, PollLoad, PollPeriods, poll_periods_for
 from bridge.observe.vault.schedule import LONGEST_PERIOD
-from bridge.report.vault_status.documents import INTERVAL
+from bridge.report.vault_status.documents import HEARTBEAT_INTERVAL
 
 AUDIT_BYTES = (4_000, 9_500)
 """Bytes that one request adds to Vault's audit log: for a path with one version, and with ten."""
 
 _DAY = 86400
 
-_WORTH_NAMING = 0.1
+_MIN_SAVING_SHARE = 0.1
 """The least share of the requests that a setting must save."""
 
 
-def parts_at_rest(pace: Pace, settings: Settings) -> list[Part]:
+def idle_load_shares(pace: PollPeriods, settings: Settings) -> list[LoadShare]:
     """Return all periodic requests but the renewals, which are few and depend on TTLs."""
     parts = list(pace.parts)
     if settings.vault.trigger:
-        parts.append(Part("`poll.trigger`", 1, trigger.PERIOD))
+        parts.append(LoadShare("`poll.trigger`", 1, trigger.PERIOD))
     if settings.vault.requests:
-        parts.append(Part("`vault.requests`", 1, requests.PERIOD))
+        parts.append(LoadShare("`vault.requests`", 1, requests.PERIOD))
     if settings.vault.status:
-        parts.append(Part("`vault.status`", 2, INTERVAL))  # a heartbeat, and a document is reread
+        # a heartbeat, and a document is reread
+        parts.append(LoadShare("`vault.status`", 2, HEARTBEAT_INTERVAL))
     return parts
 
 
-def describe_load(parts: Sequence[Part]) -> str:
+def describe_load(parts: Sequence[LoadShare]) -> str:
     """Return a sentence on the requests of a day, with the parts that add up to them."""
     total = sum(map(_daily, parts))
     low, high = (decimal(total * size) for size in AUDIT_BYTES)
@@ -46,9 +47,9 @@ def describe_load(parts: Sequence[Part]) -> str:
     return text
 
 
-def describe_saving(load: Load, settings: Settings) -> str | None:
+def describe_saving(load: PollLoad, settings: Settings) -> str | None:
     """Return a setting that lowers the load, and by how much; None if none is worth it."""
-    pace = pace_of(load, settings)
+    pace = poll_periods_for(load, settings)
     longer = max(LONGEST_PERIOD, float(ceil(2 * pace.longest)))
     price = ""
     if load.lookups or load.urgent or load.pairs:
@@ -59,15 +60,15 @@ def describe_saving(load: Load, settings: Settings) -> str | None:
     )
     for key, changed, caveat in candidates:
         saved = 1 - _rate(load, changed) / _rate(load, settings)
-        if saved >= _WORTH_NAMING:
+        if saved >= _MIN_SAVING_SHARE:
             return f"`{key}: {duration_text(longer)}` saves {100 * saved:.0f} %{caveat}"
     return None
 
 
-def _rate(load: Load, settings: Settings) -> float:
-    parts = parts_at_rest(pace_of(load, settings), settings)
+def _rate(load: PollLoad, settings: Settings) -> float:
+    parts = idle_load_shares(poll_periods_for(load, settings), settings)
     return sum(part.requests / part.period for part in parts)
 
 
-def _daily(part: Part) -> int:
+def _daily(part: LoadShare) -> int:
     return round(part.requests * _DAY / part.period)

@@ -7,40 +7,40 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.check.estimate import AUDIT_BYTES as AUDIT_BYTES  # noqa: PLC0414 - released here
-from bridge.check.estimate import describe_load, describe_saving, parts_at_rest
+from bridge.check.estimate import describe_load, describe_saving, idle_load_shares
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings, Trigger
-from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.vault.folder import Apart, Unit
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList, Unreadable
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 from bridge.observe.vault import trigger
-from bridge.observe.vault.leases import REQUESTS
-from bridge.observe.vault.pace import Load, pace_of
+from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
+from bridge.observe.vault.pace import PollLoad, poll_periods_for
 from bridge.report.terminal.rows import counted
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
 POLLING = "poll.interval"
 """The key at which the load on Vault is reported."""
 
 
-def check_folders(units: Units, view: VaultView) -> Iterator[Finding]:
+def check_folders(units: ReadUnits, view: VaultView) -> Iterator[Finding]:
     """Report for each mount how its folders with several configured paths are polled.
 
     Args:
         units: The units after one read of Vault, which has recorded the unlistable folders.
         view: The result of that read. A listable folder with unreadable paths is not reported.
     """
-    groups: defaultdict[tuple[str, Apart | None], list[Unit]] = defaultdict(list)
+    groups: defaultdict[tuple[str, UnbatchedReason | None], list[ReadUnit]] = defaultdict(list)
     for unit, reason in units.folders:
         unreadable = [isinstance(view.paths[source], Unreadable) for source in unit]
-        if all(unreadable) and reason != Apart.NOT_GRANTED:
+        if all(unreadable) and reason != UnbatchedReason.NOT_GRANTED:
             continue  # the error of its paths says why
         if unit.folder and (reason or not any(unreadable)):
             groups[unit.folder.mount, reason].append(unit)
@@ -53,7 +53,7 @@ def check_folders(units: Units, view: VaultView) -> Iterator[Finding]:
 
 
 def check_polling(
-    vault: Vault, units: Units, view: VaultView, desired: Desired, settings: Settings
+    vault: Vault, units: ReadUnits, view: VaultView, desired: Desired, settings: Settings
 ) -> Iterator[Finding]:
     """Report the load that a bridge at rest puts on Vault, and whether it can read its trigger.
 
@@ -61,16 +61,22 @@ def check_polling(
     """
     sources, lists = dict.fromkeys(desired.sources), 0
     for tree in desired.trees:
-        if isinstance(listing := view.at(tree.place), PathList):
+        if isinstance(listing := view.result_for(tree.place), PathList):
             lists += listing.requests - 1
-            sources |= {tree.place.below(path): None for path in listing.paths if tree.has(path)}
+            sources |= {
+                tree.place.below(path): None for path in listing.paths if tree.includes(path)
+            }
     in_trees = len(sources) - len(desired.sources)
     leases = sum(
-        bool(s.content.lease or (s.leased and s.source.ending != Ending.ROTATION))
+        bool(s.content.lease or (s.leased and s.source.ending != InvalidatedBy.ROTATION))
         for s in desired.secrets
     )
-    load = Load.of(units.at(view.as_of), lists=lists, lookups=REQUESTS * leases)
-    certificates = sum(s.leased and s.source.ending == Ending.EXPIRY for s in desired.secrets)
+    load = PollLoad.of(
+        units.units_at(view.as_of), lists=lists, lookups=REQUESTS_PER_LOOKUP * leases
+    )
+    certificates = sum(
+        s.leased and s.source.ending == InvalidatedBy.EXPIRY for s in desired.secrets
+    )
     load = replace(load, units=load.units + in_trees, certificates=certificates)
     for finding in check_period(len(sources), load.units, settings, load):
         bound = ". It is less if paths of trees are unused, or read by folder" if in_trees else ""
@@ -83,7 +89,7 @@ def _check_trigger(vault: Vault, configured: Trigger) -> Finding:
     path = KvPath(vault.namespace, configured.mount, configured.path)
     try:
         trigger.TriggerReader(configured, vault.namespace).poll(vault)
-        problem = vault.kv.unversioned(path)
+        problem = vault.kv.error_if_not_kv2(path)
     except VaultRefused as error:
         problem = error
     except VaultError as error:
@@ -94,7 +100,7 @@ def _check_trigger(vault: Vault, configured: Trigger) -> Finding:
 
 
 def check_period(
-    paths: int, requests: int, settings: Settings, load: Load | None = None
+    paths: int, requests: int, settings: Settings, load: PollLoad | None = None
 ) -> Iterator[Finding]:
     """Report how often each Vault path is polled, and whether that meets ``poll.interval``.
 
@@ -105,9 +111,9 @@ def check_period(
     if not paths:
         return
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-    load = load or Load(requests)
-    pace = pace_of(load, settings)
-    daily = describe_load(parts_at_rest(pace, settings))
+    load = load or PollLoad(requests)
+    pace = poll_periods_for(load, settings)
+    daily = describe_load(idle_load_shares(pace, settings))
     message = _describe_period(paths, load, pace.longest)
     if interval is None or pace.period <= interval:
         if saving := describe_saving(load, settings):
@@ -119,35 +125,35 @@ def check_period(
     yield Finding(Level.WARNING, POLLING, f"{message}. {daily}")
 
 
-def _describe_period(paths: int, load: Load, period: float) -> str:
+def _describe_period(paths: int, load: PollLoad, period: float) -> str:
     every = duration_text(round(period, 1))
-    if not load.in_kv:
+    if not load.kv_units:
         return f"each role in Vault is polled at least every {every}"
-    roles = load.units - load.in_kv
+    roles = load.units - load.kv_units
     kv_paths = paths - roles
-    noun = "KV path" if roles else "path"
-    subject = f"the one {noun}" if kv_paths == 1 else f"each of {kv_paths} {noun}s"
-    together = f", in {counted(load.in_kv, 'request')}" if load.in_kv != kv_paths else ""
+    path_kind = "KV path" if roles else "path"
+    subject = f"the one {path_kind}" if kv_paths == 1 else f"each of {kv_paths} {path_kind}s"
+    together = f", in {counted(load.kv_units, 'request')}" if load.kv_units != kv_paths else ""
     return f"{subject} in Vault is polled every {every}{together}"
 
 
-def _listed_finding(mount: str, units: list[Unit]) -> Finding:
+def _listed_finding(mount: str, units: list[ReadUnit]) -> Finding:
     paths, requests = sum(map(len, units)), sum(len(unit.pages) for unit in units)
     times = "one request tells" if requests == 1 else f"{requests} requests tell"
     return Finding(Level.OK, "vault", f"{mount}/: {times} of {paths} paths, folder by folder")
 
 
-def _unlisted_finding(mount: str, reason: Apart, units: list[Unit]) -> Finding:
+def _unlisted_finding(mount: str, reason: UnbatchedReason, units: list[ReadUnit]) -> Finding:
     """Report paths that are polled one by one; as a note if the operator can change that."""
     paths = sum(map(len, units))
     message = f"{mount}/: each poll asks for {paths} paths one by one, since {reason}"
-    if reason in (Apart.NOT_OFFERED, Apart.COSTLIER):
+    if reason in (UnbatchedReason.NOT_OFFERED, UnbatchedReason.COSTLIER):
         return Finding(Level.OK, "vault", message)
     message += f"; {counted(len(units), 'request')} would do"
-    if reason == Apart.NOT_GRANTED:
+    if reason == UnbatchedReason.NOT_GRANTED:
         kinds = {unit.folder: kind_of(unit.sources[0]) for unit in units}
         rules = (
             rule for folder, kind in kinds.items() if folder for rule in kind.folder_rules(folder)
         )
-        message += to_grant(*rules)
+        message += missing_rules_suffix(*rules)
     return Finding(Level.NOTE, "vault", message)

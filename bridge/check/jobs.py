@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bridge.decide.rollout.situations.jobs import advice_for_held
-from bridge.decide.services.unknown_kind import may_need_kind, steps_to_declare
-from bridge.model.advice.words import in_words
+from bridge.decide.rollout.situations.jobs import advice_for_held_job
+from bridge.decide.services.unknown_kind import may_need_kind_setting, steps_to_declare_kind
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
@@ -28,13 +28,13 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         aliases = {name: by_alias[name] for name in names if name in by_alias}
         if service.scales_to_zero and service.name in listed:
             yield Finding(Level.NOTE, service.name, _rerun_message(service))
-        elif service.stays_held and aliases:
+        elif service.is_job_never_updated and aliases:
             yield Finding(Level.WARNING, service.name, _hold_message(service, aliases))
 
 
 def check_kind(service: Service, view: SwarmView, rollout: Rollout) -> Iterator[Finding]:
     """Report a service that may be a worker or a failing server."""
-    if not may_need_kind(service, view):
+    if not may_need_kind_setting(service, view):
         return
     consequence = "It gets each version, but confirms none while they do"
     if rollout.guesses_workers:
@@ -42,7 +42,7 @@ def check_kind(service: Service, view: SwarmView, rollout: Rollout) -> Iterator[
             "The result of a rotation rests on a guess, so a failing server may confirm a wrong"
             " value. `rollout.guess_workers: false` prevents that"
         )
-    steps = in_words(steps_to_declare(service.name))
+    steps = format_steps(steps_to_declare_kind(service.name))
     message = f"it has no `kind`, and its tasks exit with 0. {consequence}. To do: {steps}"
     yield Finding(Level.WARNING, service.name, message)
 
@@ -69,9 +69,9 @@ def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Findi
 
 def _rerun_message(service: Service) -> str:
     message = "once it has finished, a rotation updates it and scales it to 0 (`on_finished_job`)"
-    if service.scheduled and service.starts_from_zero:
+    if service.started_by_cronjob and service.is_scaled_up_for_each_run:
         return f"{message}: swarm-cronjob runs it again when it is due"
-    if not service.starts_from_zero:
+    if not service.is_scaled_up_for_each_run:
         return f"{message}: it runs again only when its count is raised, not by `--force` alone"
     if service.replicated_job:
         message += ": the next deploy runs it again, as every deploy does"
@@ -87,4 +87,4 @@ def _hold_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
     )
     if any(secret.leased or secret.content.lease for secret in aliases.values()):
         message += ", even an expired credential"
-    return f"{message}; {advice_for_held(service)}"
+    return f"{message}; {advice_for_held_job(service)}"

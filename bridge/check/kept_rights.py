@@ -8,11 +8,11 @@ from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reporting.findings import Finding
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.report.policy.kept import kept_rules
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.report.policy.kept import still_needed_rules
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.sources.checks import check_rules
+from bridge.sources.checks import check_capabilities
 
 
 def check_kept_rights(
@@ -20,10 +20,10 @@ def check_kept_rights(
 ) -> Iterator[Finding]:
     """Report each right that a credential in the swarm needs, although no entry does."""
     try:
-        view = look_at_swarm(swarm, desired.instance, now)
+        view = read_swarm_view(swarm, desired.instance, now)
     except BridgeError:
         return  # reported by the check of the swarm
-    for name, rules in kept_rules(desired, settings, view).items():
+    for name, rules in still_needed_rules(desired, settings, view).items():
         # Without its role, only the maximum expiry of a credential is unknown.
         if writes := tuple(rule for rule in rules if "update" in rule.capabilities):
-            yield from check_rules(vault, f"Docker secret {name}", writes)
+            yield from check_capabilities(vault, f"Docker secret {name}", writes)

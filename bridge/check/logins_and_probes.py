@@ -9,10 +9,10 @@ from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import probe_for
 from bridge.model.reporting.findings import Finding, Level
-from bridge.servers.attempt import Attempt
 from bridge.servers.database_login import has_driver, why_unreachable
+from bridge.servers.probe_attempt import ProbeAttempt
 
-AT_ONCE = 8
+MAX_PARALLEL_CHECKS = 8
 
 
 def check_drivers(desired: Desired) -> Iterator[Finding]:
@@ -29,7 +29,7 @@ def check_databases(desired: Desired) -> Iterator[Finding]:
     """Connect once to each server of a ``precheck``. A login would need a new credential."""
     prechecks = {secret.name: secret.precheck for secret in desired.secrets if secret.precheck}
     servers = {(precheck.host, precheck.port) for precheck in prechecks.values()}
-    with ThreadPoolExecutor(AT_ONCE) as pool:
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as pool:
         attempts = {server: pool.submit(why_unreachable, *server) for server in servers}
     for name, precheck in prechecks.items():
         where = f"secrets.{name}.precheck"
@@ -56,8 +56,8 @@ def check_probes(desired: Desired, services: Iterable[str]) -> Iterator[Finding]
         for name in mapped
         if name in existing and (probe := probe_for(name, desired.verify))
     }
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        failures = pool.map(lambda name: Attempt(probes[name], name).run(), probes)
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as pool:
+        failures = pool.map(lambda name: ProbeAttempt(probes[name], name).run(), probes)
         for (name, probe), failure in zip(probes.items(), failures, strict=True):
             where = f"verify.{probe.services}"
             if failure:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.decide.credentials.left_users import miss_of
+from bridge.decide.credentials.orphaned_users import revocation_miss_of
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
@@ -12,11 +12,11 @@ from bridge.model.vault.view import VaultView
 
 def check_moved_users(swarm: SwarmView, vault: VaultView, instance: str) -> Iterator[Finding]:
     """Report each user that Vault will not drop, or has not dropped, with its lease."""
-    for version in swarm.mirrors:
+    for version in swarm.versions:
         leased = version.leased
         if version.instance != instance or leased is None or leased.ended:
             continue
-        miss = miss_of(version, vault)
+        miss = revocation_miss_of(version, vault)
         subject = f"the user {leased.user} of {version.docker_name}"
         if leased.user_left:
             message = (

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 
-from bridge.decide.credentials.renew import RENEW_AT
+from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
 from bridge.errors import VaultError
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
@@ -27,10 +27,10 @@ from bridge.model.versions.documents import (
     Unknown,
 )
 from bridge.model.versions.source import Source
-from bridge.observe.vault.read import look_at_generation
-from bridge.report.terminal.rows import few
+from bridge.observe.vault.read import look_up_generation
+from bridge.report.terminal.rows import abbreviated_list
 from bridge.servers.vault import Vault
-from bridge.servers.vault.roles import VAULTS_OWN_MAX
+from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.lease_limits import (
     Limit,
     custody_limits,
@@ -39,7 +39,7 @@ from bridge.sources.lease_limits import (
     engine_ttls,
 )
 from bridge.sources.pki import requests
-from bridge.sources.pki.checks import life_of
+from bridge.sources.pki.checks import certificate_lifetime
 from bridge.sources.pki.source import PkiRole
 
 _WEEKEND = 64 * UNITS["h"]
@@ -59,14 +59,14 @@ def check_outage(
     Args:
         swarm: Has the credentials in use, which may date from lower limits than today's.
     """
-    reader = ReserveReader(vault, view, now)
+    reader = OutageToleranceReader(vault, view, now)
     reserves: dict[str, Limit | None] = {}
     for secret in desired.secrets:
         if secret.source.leased or secret.content.lease:
             reserves[secret.name] = None
             in_use = _versions_in_use(swarm, desired.instance, secret.name) if swarm else []
             with suppress(VaultError):  # the other checks report the cause
-                reserves[secret.name] = reader.least(secret, in_use)
+                reserves[secret.name] = reader.shortest_tolerance(secret, in_use)
     if reserves:
         level = Level.NOTE if None in reserves.values() else Level.OK
         yield Finding(level, "outage", _statement(reserves))
@@ -74,19 +74,21 @@ def check_outage(
 
 def _versions_in_use(swarm: SwarmView, instance: str, name: str) -> list[SecretVersion]:
     """Return the leases and certificates that something has, and the one that is next."""
-    tracked = [v for v in swarm.mirrors_of(instance, name) if v.leased and v.leased.is_tracked]
+    tracked = [v for v in swarm.versions_of(instance, name) if v.leased and v.leased.is_tracked]
     newest = max(tracked, key=by_order, default=None)
     return [version for version in tracked if version is newest or version.id in swarm.used_ids]
 
 
 def _statement(reserves: Mapping[str, Limit | None]) -> str:
-    known = {name: reserve for name, reserve in reserves.items() if reserve is not None}
-    unknown = [name for name in reserves if name not in known]
-    if not known:
-        return f"how long Vault or the bridge may be away is not known for {few(unknown)}"
+    known_reserves = {name: reserve for name, reserve in reserves.items() if reserve is not None}
+    unknown = [name for name in reserves if name not in known_reserves]
+    if not known_reserves:
+        return (
+            f"how long Vault or the bridge may be away is not known for {abbreviated_list(unknown)}"
+        )
 
-    name = min(known, key=lambda name: known[name].seconds)
-    least = known[name]
+    name = min(known_reserves, key=lambda name: known_reserves[name].seconds)
+    least = known_reserves[name]
     message = (
         f"Vault or the bridge may be away for {_rounded_down(least.seconds)} before {name} can"
         " expire, if rotations are on time"
@@ -96,11 +98,11 @@ def _statement(reserves: Mapping[str, Limit | None]) -> str:
     elif least.seconds < _WEEKEND:
         message += f"; to outlast a weekend, raise {least.setting}"
     if unknown:
-        message += f"; the time is not known for {few(unknown)}, and may be shorter"
+        message += f"; the time is not known for {abbreviated_list(unknown)}, and may be shorter"
     return message
 
 
-class ReserveReader:
+class OutageToleranceReader:
     """Reads the limits that the view lacks; those of custody tokens only once."""
 
     def __init__(self, vault: Vault, view: VaultView, now: float) -> None:
@@ -108,32 +110,37 @@ class ReserveReader:
         self._view = view
         self._now = now
 
-    def least(self, secret: DesiredSecret, in_use: Iterable[SecretVersion]) -> Limit | None:
+    def shortest_tolerance(
+        self, secret: DesiredSecret, in_use: Iterable[SecretVersion]
+    ) -> Limit | None:
         """Return a secret's reserve, by its settings and its credentials; None if it is unknown."""
-        least = min(self.of(secret), default=None)
+        least = min(self.tolerances_of(secret), default=None)
         if least is None:
             return None
         for version in in_use:
-            seconds = self._of_credential(secret, version)
+            seconds = self._tolerance_of_credential(secret, version)
             if seconds is None:
                 return None
             if seconds < least.seconds * _CLEARLY_LESS:
                 least = Limit(seconds, _IN_USE)
         return least
 
-    def of(self, secret: DesiredSecret) -> Iterator[Limit]:
+    def tolerances_of(self, secret: DesiredSecret) -> Iterator[Limit]:
         """Yield the reserve that each limit leaves a secret; nothing if its lifetime is unknown."""
         source = secret.content.lease.role if secret.content.lease else secret.source
         document = self._view.paths.get(source)
         lifetimes = self.lifetimes_of(secret)
         if isinstance(document, RoleDocument):
-            limits = [*self._grants(source, document), *self._lease_lifetimes(source, document)]
+            limits = [
+                *self._renewal_ttls(source, document),
+                *self._lease_lifetimes(source, document),
+            ]
             if not all(limit.seconds for limit in limits):
                 return
-            yield from map(_at_renewal, limits)
+            yield from map(_time_left_at_renewal, limits)
         elif isinstance(document, IssuerDocument) and lifetimes:
             yield Limit(max(document.expires - self._now, 0.0), "the lifetime of its issuer")
-        yield from (_at_replacement(lifetime, secret) for lifetime in lifetimes)
+        yield from (_time_left_at_replacement(lifetime, secret) for lifetime in lifetimes)
 
     def lifetimes_of(self, secret: DesiredSecret) -> list[Limit]:
         """Return the known limits before which the bridge replaces a secret's credential."""
@@ -149,14 +156,16 @@ class ReserveReader:
         elif isinstance(document, IssuerDocument) and isinstance(source, PkiRole):
             role = requests.role_of(self._vault, source)
             if requests.is_lifetime_known(self._vault, source, role):
-                lifetime = life_of(source, requests.limits_of(self._vault, source, role))
+                lifetime = certificate_lifetime(
+                    source, requests.limits_of(self._vault, source, role)
+                )
                 limits = [Limit(lifetime, "the certificate's `ttl`")]
         return [limit for limit in limits if limit.seconds]
 
-    def _grants(self, source: Source, role: RoleDocument) -> list[Limit]:
+    def _renewal_ttls(self, source: Source, role: RoleDocument) -> list[Limit]:
         """Return the TTLs that renewals grant; 0 seconds stands for one that is not known."""
         default_ttl = role.default_ttl
-        may_be_unset = default_ttl == min(role.max_ttl, VAULTS_OWN_MAX)
+        may_be_unset = default_ttl == min(role.max_ttl, VAULT_DEFAULT_MAX_TTL)
         if may_be_unset and not engine_ttls(self._vault, source).default_ttl:
             default_ttl = 0.0
         grants = [Limit(default_ttl, "the role's `default_ttl`")]
@@ -168,27 +177,33 @@ class ReserveReader:
         of_role = Limit(role.max_ttl, "the role's `max_ttl`")
         return [of_role, *self._custody_limits, engine_limit(self._vault, source)]
 
-    def _of_credential(self, secret: DesiredSecret, version: SecretVersion) -> float | None:
+    def _tolerance_of_credential(
+        self, secret: DesiredSecret, version: SecretVersion
+    ) -> float | None:
         """Return the reserve that Vault has in fact granted; None if it cannot be looked up."""
         polled = self._view.paths.get(version.identity.source)
-        lookup = look_at_generation(self._vault, version, self._now, polled)
+        lookup = look_up_generation(self._vault, version, self._now, polled)
         lease, custody = lookup.lease, lookup.custody
         if isinstance(lease, Unknown) or isinstance(custody, Unknown):
             return None
         if isinstance(lease, Gone) or isinstance(custody, Gone):
             return 0.0
-        reserves = [self._of_life(secret, lease, is_renewed=lease.renewable)]
+        reserves = [self._tolerance_of_lifetime(secret, lease, is_renewed=lease.renewable)]
         if custody.period or custody.renewed:  # a provisional token is extended at once
-            reserves.append(self._of_life(secret, custody, is_renewed=bool(custody.period)))
+            reserves.append(
+                self._tolerance_of_lifetime(secret, custody, is_renewed=bool(custody.period))
+            )
         return max(min(reserves), 0.0)
 
-    def _of_life(self, secret: DesiredSecret, life: Life, *, is_renewed: bool) -> float:
+    def _tolerance_of_lifetime(
+        self, secret: DesiredSecret, life: Life, *, is_renewed: bool
+    ) -> float:
         reserves = [life.ends - self._now]
         if is_renewed:
-            reserves.append(life.granted * RENEW_AT)
+            reserves.append(life.granted * RENEW_AT_TTL_SHARE)
         lifetime = life.longest if is_renewed else life.ends - life.started
         if lifetime and secret.leased:
-            reserves.append(_at_replacement(Limit(lifetime, _IN_USE), secret).seconds)
+            reserves.append(_time_left_at_replacement(Limit(lifetime, _IN_USE), secret).seconds)
         return min(reserves)
 
     @cached_property
@@ -200,11 +215,11 @@ class ReserveReader:
         return custody_limits(self._vault)
 
 
-def _at_renewal(ttl: Limit) -> Limit:
-    return Limit(ttl.seconds * RENEW_AT, ttl.setting)
+def _time_left_at_renewal(ttl: Limit) -> Limit:
+    return Limit(ttl.seconds * RENEW_AT_TTL_SHARE, ttl.setting)
 
 
-def _at_replacement(lifetime: Limit, secret: DesiredSecret) -> Limit:
+def _time_left_at_replacement(lifetime: Limit, secret: DesiredSecret) -> Limit:
     remaining = lifetime.seconds * secret.lease.rotate_before
     if secret.lease.rotate_every is not None:
         remaining = max(remaining, lifetime.seconds - secret.lease.rotate_every)

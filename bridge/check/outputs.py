@@ -11,11 +11,11 @@ from bridge.errors import Exit, NotDelivered, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
-from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.publish.http_files import BadWebFile, Token, server_context
 from bridge.report.policy.rules import signing_rules
-from bridge.report.vault_status.rules import bridge_rules
-from bridge.servers.receiver import doubts
+from bridge.report.vault_status.rules import status_writer_rules
+from bridge.servers.receiver import url_warnings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import mount_of
 
@@ -41,7 +41,7 @@ def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
         return
     missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
     for rule in missing:
-        message = f"the bridge's token may not use {rule.path}" + to_grant(rule)
+        message = f"the bridge's token may not use {rule.path}" + missing_rules_suffix(rule)
         yield Finding(Level.ERROR, "audit.transit", message, Exit.HELD)
     if missing:
         return
@@ -60,7 +60,7 @@ _NEVER_VALID = "vault:v1:MAYCAQECAQE="
 """A signature that is well-formed for every key type: an ASN.1 sequence of 1 and 1."""
 
 
-LITTLE = 1 << 20
+MIN_FREE_BYTES = 1 << 20
 """Free bytes below which the disk counts as full; a record takes about one KiB."""
 
 
@@ -87,7 +87,7 @@ def _space_shortage(path: Path) -> str:
     """Describe a shortage of disk space or inodes at a path; empty if there is enough."""
     disk = os.statvfs(path)
     free = disk.f_bavail * disk.f_frsize
-    if free < LITTLE:
+    if free < MIN_FREE_BYTES:
         return f"{free >> 10} KiB are free" if free else "nothing is free"
     return "no file can be made" if path.is_dir() and disk.f_files and not disk.f_favail else ""
 
@@ -114,7 +114,7 @@ def check_receivers(receivers: Iterable[Receiver]) -> Iterator[Finding]:
     for index, receiver in enumerate(receivers):
         where = f"notify[{index}]"
         try:
-            warnings = doubts(receiver)
+            warnings = url_warnings(receiver)
         except NotDelivered as error:
             yield Finding(Level.ERROR, where, str(error), Exit.USAGE)
             continue
@@ -130,7 +130,7 @@ _STATUS_KEY = "vault.status"
 
 def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:
     """Report missing capabilities for the status, and a mount that is not KV v2."""
-    status, rules = settings.status, bridge_rules(desired, settings)
+    status, rules = settings.status, status_writer_rules(desired, settings)
     if status is None:
         return
     folder = f"{status.mount}/{status.prefix}/{desired.instance}/"
@@ -141,7 +141,7 @@ def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
         yield Finding(Level.WARNING, _STATUS_KEY, f"not checked: {error.message}", cause=NO_VAULT)
         return
     problems = [
-        f"the bridge's token lacks capabilities on {rule.path}" + to_grant(rule)
+        f"the bridge's token lacks capabilities on {rule.path}" + missing_rules_suffix(rule)
         for rule in rules
         if "root" not in granted[rule.path] and not granted[rule.path] >= set(rule.capabilities)
     ]

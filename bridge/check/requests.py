@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from bridge.check.causes import NO_VAULT
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import VaultSettings
-from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.observe.vault.requests import PERIOD, read_versions
 from bridge.report.vault_status.requests import reading_rules
 from bridge.servers.vault import Vault
@@ -30,7 +30,7 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
         return
     missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
     for rule in missing:
-        message = f"the bridge's token may not read {rule.path}" + to_grant(rule)
+        message = f"the bridge's token may not read {rule.path}" + missing_rules_suffix(rule)
         yield Finding(Level.ERROR, _KEY, message, Exit.HELD)
     if missing:
         return

@@ -9,7 +9,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import SwarmView
-from bridge.setup.advice import second_restart
+from bridge.setup.advice import second_restart_message
 
 
 def check_stacks(desired: Desired, view: SwarmView) -> Iterator[Finding]:
@@ -25,7 +25,7 @@ def check_stacks(desired: Desired, view: SwarmView) -> Iterator[Finding]:
             if (
                 service
                 and service.stack
-                and not service.stays_held
+                and not service.is_job_never_updated
                 and _lacks_alias(secret, service)
             ):
                 without_alias.setdefault(service.name, []).append(secret.name)
@@ -46,7 +46,7 @@ def _lacks_alias(secret: DesiredSecret, service: Service) -> bool:
         return True
     # A secret may have aliases for only the files that this service takes.
     others = (name for file, name in secret.names.items() if file not in aliased)
-    return any(service.named_as_by_hand(name) for name in others)
+    return any(service.references_named_like(name) for name in others)
 
 
 def aliases_by_service(desired: Desired, view: SwarmView) -> dict[str, list[str]]:
@@ -65,12 +65,12 @@ def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     for secret in desired.secrets:
         where = f"secrets.{secret.name}.alias"
         for docker_secret in view.hand_made_under_alias(secret):
-            if docker_secret.id in view.being_adopted(secret.name):
+            if docker_secret.id in view.ids_being_adopted(secret.name):
                 continue  # `adopt` has given this warning
             if warning := file_warning(docker_secret):
                 message = f"{warning}. Only then run `vault-bridge adopt {secret.name}`"
                 yield Finding(Level.WARNING, where, message)
     if desired.rollout.windows:
         for name, aliases in aliases_by_service(desired, view).items():
-            if not view.service_by_name[name].exits:
-                yield Finding(Level.NOTE, name, second_restart(aliases))
+            if not view.service_by_name[name].runs_to_completion:
+                yield Finding(Level.NOTE, name, second_restart_message(aliases))

@@ -6,13 +6,13 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import replace
 
-from bridge.model.reporting.findings import Finding, Level, lacks_rights, to_grant
-from bridge.report.terminal.rows import counted, few
+from bridge.model.reporting.findings import Finding, Level, lacks_rights, missing_rules_suffix
+from bridge.report.terminal.rows import abbreviated_list, counted
 
-_MOST_PASSED = 6
+_MAX_PASSED_LISTED = 6
 """Passed checks of secrets and services that are listed; more are only counted."""
 
-_MOST_RULES = 10
+_MAX_RULES_LISTED = 10
 """Missing rules that are listed. The script that updates the policy has all of them."""
 
 _INSTALLATION = (
@@ -29,12 +29,12 @@ _INSTALLATION = (
 """Sections whose checks do not multiply with the secrets and services."""
 
 
-def summed_up(findings: Iterable[Finding]) -> list[Finding]:
+def summarize_findings(findings: Iterable[Finding]) -> list[Finding]:
     """Return the findings with those of one cause merged, and the passed ones counted."""
     all_findings = list(findings)
     passed = [finding for finding in all_findings if finding.level == Level.OK]
     problems = [finding for finding in all_findings if finding.level != Level.OK]
-    problems = _with_one_for_the_policy(problems)
+    problems = _merge_missing_rights(problems)
     problems = _merged_by(problems, lambda finding: finding.cause or finding)
     problems = _merged_by(problems, lambda finding: (finding.level, finding.message))
     return [*_counted_if_many(passed), *problems]
@@ -43,7 +43,7 @@ def summed_up(findings: Iterable[Finding]) -> list[Finding]:
 def _counted_if_many(passed: list[Finding]) -> list[Finding]:
     general = [finding for finding in passed if _is_about_the_installation(finding)]
     count = len(passed) - len(general)
-    if count <= _MOST_PASSED:
+    if count <= _MAX_PASSED_LISTED:
         return passed
     message = f"{count} checks of paths, roles and services have passed; `--verbose` lists them"
     return [*general, Finding(Level.OK, "secrets", message)]
@@ -54,7 +54,7 @@ def _is_about_the_installation(finding: Finding) -> bool:
     return section in _INSTALLATION
 
 
-def _with_one_for_the_policy(problems: list[Finding]) -> list[Finding]:
+def _merge_missing_rights(problems: list[Finding]) -> list[Finding]:
     """Merge all findings about missing rights, since one update of the policy grants them all."""
     lacking = [finding for finding in problems if finding.missing]
     if len(lacking) <= 1 or not any(map(lacks_rights, lacking)):
@@ -62,9 +62,9 @@ def _with_one_for_the_policy(problems: list[Finding]) -> list[Finding]:
     lacking.sort(key=_severity, reverse=True)
     rules = tuple({rule.hcl: rule for finding in lacking for rule in finding.missing}.values())
     keys = dict.fromkeys(key for finding in lacking for key in finding.where.split(", "))
-    message = f"the bridge's token is denied what it needs for {few(keys)}"
-    message += to_grant(*rules[:_MOST_RULES])
-    if hidden := rules[_MOST_RULES:]:
+    message = f"the bridge's token is denied what it needs for {abbreviated_list(keys)}"
+    message += missing_rules_suffix(*rules[:_MAX_RULES_LISTED])
+    if hidden := rules[_MAX_RULES_LISTED:]:
         message += f"\n  # and {counted(len(hidden), 'more rule')}"
     worst = lacking[0]
     policy = Finding(worst.level, "vault", str(message), worst.code, missing=rules)
@@ -88,7 +88,7 @@ def _merged(group: list[Finding]) -> Finding:
         return replace(worst, where=", ".join(places))  # services, each of which needs an edit
     # `secrets.db` adds nothing to `secrets.db.kv.field`.
     keys = [key for key in places if not worst.where.startswith(f"{key}.")]
-    return replace(worst, where=few(keys))
+    return replace(worst, where=abbreviated_list(keys))
 
 
 def _severity(finding: Finding) -> int:

@@ -17,16 +17,16 @@ from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.check.vault_service import check_vault_services
 from bridge.decide.context import Context
-from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.rollout.situations.jobs import advice_for_held
-from bridge.decide.services.files import files_of
+from bridge.decide.rollout.situations.jobs import advice_for_held_job
+from bridge.decide.services.files import service_files_of
 from bridge.decide.services.workers import seems_a_worker
 from bridge.decide.status.hand_made import report_hand_made
-from bridge.decide.versions.target import missing_service
+from bridge.decide.versions.target import missing_service_message
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
+from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.settings import Settings
@@ -35,23 +35,23 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.swarm.engine_rights import GUARDED
-from bridge.model.swarm.fingerprint import FRAME
+from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+from bridge.model.swarm.fingerprint import TEMPLATE_HASH_KEY
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
-from bridge.setup.advice import advice, writable_mounts, wrong_value_advice
+from bridge.setup.advice import rollout_safety_advice, writable_mounts, wrong_value_advice
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
 
-_AROUND_THE_SOCKET = ("/", "/run", "/var", "/var/run")
+_SOCKET_PARENT_FOLDERS = ("/", "/run", "/var", "/var/run")
 _BEHIND_GUARD = (
     "the guard hides images, mounts and placement, so the services' own settings are not checked:"
     " `vault-bridge check --docker-host unix:///var/run/docker.sock` sees them"
@@ -71,11 +71,11 @@ def check_swarm(
     try:
         engine = swarm.version()
         # A guard would log each optional call as a refusal.
-        optional = _skipped if GUARDED in engine else _if_granted
+        optional = _skipped if GUARD_VERSION_KEY in engine else _if_granted
         info = optional(swarm.info, notes)
-        _must_be_a_manager(info, host)
+        _require_manager(info, host)
         locked = optional(swarm.autolock, notes)
-        view = look_at_swarm(swarm, desired.instance, now, rollout=desired.rollout)
+        view = read_swarm_view(swarm, desired.instance, now, rollout=desired.rollout)
         services = {raw["ID"]: raw for raw in swarm.services()}
         nodes = swarm.nodes()
         on_host_network = _services_on_host_network(swarm.tasks())
@@ -88,7 +88,7 @@ def check_swarm(
     yield Finding(Level.OK, "docker", f"{host} is a swarm manager, engine {version}, API {api}")
     yield from notes
     yield from _check_task_history(info)
-    if GUARDED in engine:
+    if GUARD_VERSION_KEY in engine:
         yield Finding(Level.NOTE, "docker", _BEHIND_GUARD)
     if locked is False:
         yield Finding(
@@ -98,16 +98,21 @@ def check_swarm(
             " it, run `docker swarm update --autolock=true`. Each restart of a manager then needs"
             " `docker swarm unlock`",
         )
-    vault = vault_view or infer_vault(desired, view, now)
+    vault = vault_view or infer_vault_view(desired, view, now)
     resolved = resolve(desired, World(vault, view))
     yield from _check_refusals(desired, view, vault, now)
     yield from check_waves(desired, view)
     yield from check_probes(resolved.desired, view.service_by_name)
     yield from _check_services(
-        _with_referrers(resolved.desired, view), view, services, images, nodes, on_host_network
+        _with_referring_services(resolved.desired, view),
+        view,
+        services,
+        images,
+        nodes,
+        on_host_network,
     )
     yield from _check_hand_made(Context(resolved.desired, World(vault, view), Memory(), now))
-    yield from check_asked(desired, resolved.holds)
+    yield from check_label_requests(desired, resolved.holds)
 
 
 def _services_on_host_network(tasks: Iterable[Json]) -> set[str]:
@@ -137,11 +142,11 @@ def _check_hand_made(context: Context) -> Iterator[Finding]:
     reports = report_hand_made(context.hand_made, context.instance, context.swarm)
     for report in (*reports.holds, *reports.notices):
         # Only a warning, since pipelines run `check` before the deploy that cures it.
-        steps = in_words(report.steps, report.secret, report.service)
+        steps = format_steps(report.steps, report.secret, report.service)
         yield Finding(Level.WARNING, report.service, f"{report.message}: {steps}")
 
 
-def check_asked(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:
+def check_label_requests(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:
     """Report the holds of service labels that request secrets, and of paths in trees."""
     trees = {tree.name for tree in desired.trees}  # the check of Vault reports on these
     for hold in holds:
@@ -166,7 +171,7 @@ def _skipped(_read: Callable[[], _T], _notes: list[Finding]) -> _T | None:
     return None
 
 
-def _must_be_a_manager(info: Json | None, host: str) -> None:
+def _require_manager(info: Json | None, host: str) -> None:
     """Raise ``SwarmUnreachable`` if ``info`` shows no manager; without it, later reads do."""
     control = (info or {}).get("Swarm") or {}
     state = control.get("LocalNodeState", "inactive")
@@ -191,7 +196,7 @@ def _check_refusals(
         if secret.mistake:
             message = f"{Reason.FIELD_MISSING}: {secret.mistake}"
             yield Finding(Level.ERROR, f"secrets.{secret.name}.files", message, Exit.HELD)
-        verdict, document = view.verdicts.get(secret.name), vault.at(secret.source)
+        verdict, document = view.verdicts.get(secret.name), vault.result_for(secret.source)
         if not verdict or verdict.shape != secret.content.shape:
             continue
         refused = verdict.identity
@@ -216,12 +221,12 @@ def check_waves(desired: Desired, view: SwarmView) -> Iterator[Finding]:
                 yield Finding(Level.WARNING, where, message)
 
 
-def _with_referrers(desired: Desired, view: SwarmView) -> Desired:
+def _with_referring_services(desired: Desired, view: SwarmView) -> Desired:
     """Add the services that are rolled only because they refer to a version of a secret."""
     secrets = []
     for secret in desired.secrets:
-        own_ids = {version.id for version in view.mirrors_of(desired.instance, secret.name)}
-        own_ids |= view.being_adopted(secret.name)
+        own_ids = {version.id for version in view.versions_of(desired.instance, secret.name)}
+        own_ids |= view.ids_being_adopted(secret.name)
         names = {s.name for own_id in own_ids for s in view.services_by_secret.get(own_id, ())}
         names -= {mapping.service for mapping in secret.services}
         unlisted = (ServiceMapping(name, (), AskedBy.REFERENCE) for name in sorted(names))
@@ -232,7 +237,7 @@ def _with_referrers(desired: Desired, view: SwarmView) -> Desired:
 def _unmapped_version_ids(desired: Desired, view: SwarmView) -> frozenset[str]:
     """Return the ids of the versions of secrets that have left the configuration."""
     configured = {secret.name for secret in desired.secrets}
-    own = (version for version in view.mirrors if version.instance == desired.instance)
+    own = (version for version in view.versions if version.instance == desired.instance)
     return frozenset(version.id for version in own if version.secret not in configured)
 
 
@@ -254,15 +259,15 @@ def _check_services(
             service = view.service_by_name.get(mapping.service)
             raw = services.get(service.id) if service else None
             if service is None or raw is None:
-                message = missing_service(mapping.service, secret, view, desired.instance)
-                message += f" (to do: {in_words(USUAL_STEPS[Reason.SERVICE_MISSING])})"
+                message = missing_service_message(mapping.service, secret, view, desired.instance)
+                message += f" (to do: {format_steps(USUAL_STEPS[Reason.SERVICE_MISSING])})"
                 cause = f"no service {mapping.service}"
                 yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
                 continue
             yield from _check_mapping(secret, mapping, service, view, desired.instance, unmapped)
             if service.id not in advised:
                 advised.add(service.id)
-                if not service.stays_held:
+                if not service.is_job_never_updated:
                     image_names[service.name] = _image_name(raw)
                 named = aliases.get(service.name, ())
                 is_worker = seems_a_worker(service, view)
@@ -301,26 +306,28 @@ def _check_spec(
     on_host_network: bool,
 ) -> Iterator[Finding]:
     """Report a service's own settings that endanger its rollouts, or the swarm."""
-    if FRAME in raw["Spec"]["TaskTemplate"]:
+    if TEMPLATE_HASH_KEY in raw["Spec"]["TaskTemplate"]:
         return  # advice on the part that a guard shows could cost a database its data
-    if socket := engine_socket(raw["Spec"]):
+    if socket := engine_socket_mount(raw["Spec"]):
         message = (
             f"it has the engine's socket by {socket}: whoever writes its secrets, in Vault or"
             " through the bridge, may control the swarm, even behind the guard"
         )
         yield Finding(Level.WARNING, service.name, message)
-    if service.exits:
+    if service.runs_to_completion:
         return
-    if shortage := lack_of_room(raw["Spec"], nodes):
+    if shortage := why_no_room_for_task(raw["Spec"], nodes):
         message = f"{Reason.CANNOT_BE_SCHEDULED}: {shortage}"
         yield Finding(Level.ERROR, service.name, message, Exit.HELD)
     image = (images or {}).get(_image_name(raw))
-    looked, tasks = images is not None, service.desired_tasks
-    has_room = not lack_of_room({**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes)
-    warnings = advice(
+    has_read_images, tasks = images is not None, service.desired_tasks
+    has_room = not why_no_room_for_task(
+        {**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes
+    )
+    warnings = rollout_safety_advice(
         raw,
         image,
-        looked=looked,
+        looked=has_read_images,
         tasks=tasks,
         timeout=timeout,
         aliases=aliases,
@@ -336,7 +343,7 @@ def _check_spec(
         yield Finding(Level.NOTE, service.name, note)
 
 
-def engine_socket(spec: Json) -> str | None:
+def engine_socket_mount(spec: Json) -> str | None:
     """Return the bind mount that gives a service the engine's socket, if one does.
 
     A socket can be used through a read-only mount too.
@@ -344,7 +351,7 @@ def engine_socket(spec: Json) -> str | None:
     for mount in spec["TaskTemplate"]["ContainerSpec"].get("Mounts") or ():
         source = normpath(mount.get("Source") or "")
         is_socket = basename(source) in ("docker.sock", "containerd.sock")
-        if mount.get("Type") == "bind" and (is_socket or source in _AROUND_THE_SOCKET):
+        if mount.get("Type") == "bind" and (is_socket or source in _SOCKET_PARENT_FOLDERS):
             return source
     return None
 
@@ -370,18 +377,18 @@ def _check_mapping(
     unmapped: frozenset[str],
 ) -> Iterator[Finding]:
     where = _mapping_location(secret, mapping)
-    if service.stays_held:
+    if service.is_job_never_updated:
         message = "WouldRerun: an update would run its tasks again, so it is not rolled"
         if secret.leased or secret.content.lease:
             message += ", and its credential expires unless you update it after each rotation"
-        yield Finding(Level.WARNING, where, f"{message}; {advice_for_held(service)}")
+        yield Finding(Level.WARNING, where, f"{message}; {advice_for_held_job(service)}")
         return
     yield Finding(Level.OK, where, counted(service.desired_tasks, "task"))
-    own = {version.id for version in view.mirrors_of(instance, secret.name)}
+    own = {version.id for version in view.versions_of(instance, secret.name)}
     if not secret.content.files:  # hand-made files of several become aliases, and no version
-        own |= view.being_adopted(secret.name)
+        own |= view.ids_being_adopted(secret.name)
     named, former = secret.content.by_file, secret.former_names
-    files = files_of(
+    files = service_files_of(
         service, secret.name, mapping.files, own, view, unmapped, named=named, former_names=former
     )
     if files.hold:
@@ -408,7 +415,7 @@ def _image_name(raw: Json) -> str:
     return str(container.get("Image", ""))
 
 
-def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
+def why_no_room_for_task(spec: Json, nodes: Iterable[Json]) -> str:
     """Return why no node has room for a new task while the old ones run; empty if one has.
 
     With `order: start-first` a new task runs alongside the old one. It needs a spare node if it
@@ -422,7 +429,9 @@ def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
     if (spec.get("UpdateConfig") or {}).get("Order") != "start-first":
         return ""
     placement = spec["TaskTemplate"].get("Placement") or {}
-    fitting = sum(Node.read(node).may_take(placement.get("Constraints") or ()) for node in nodes)
+    fitting = sum(
+        Node.read(node).may_accept_task(placement.get("Constraints") or ()) for node in nodes
+    )
     tasks = _task_count(spec, fitting)
     if not tasks:
         return ""
@@ -466,3 +475,9 @@ def _host_ports(spec: Json) -> list[str]:
         for port in ports
         if port.get("PublishMode") == "host" and port.get("PublishedPort")
     ]
+
+
+# Former names, which are released.
+check_asked = check_label_requests
+engine_socket = engine_socket_mount
+lack_of_room = why_no_room_for_task

@@ -9,36 +9,36 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from bridge.check.causes import NO_VAULT
-from bridge.check.contents import check_names, check_values
+from bridge.check.contents import check_field_names, check_values
 from bridge.check.folder_lists import check_folders, check_polling
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.settings import NAME, Settings, VaultSettings
+from bridge.model.configuration.settings import DEFAULT_NAME_IN_VAULT, Settings, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
-from bridge.observe.vault.read import look_at_vault
+from bridge.observe.vault.read import read_vault_view
 from bridge.report.policy.rules import (
     LOOKUP_SELF,
     needed_lease_rules,
-    own_rules,
-    rules_for,
+    own_token_rules,
+    source_rules,
     token_role_command,
     token_role_rule,
 )
-from bridge.report.status.origin import CREDENTIAL_SOON
+from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.answers import REFUSED_TOKEN
 from bridge.servers.vault.http import FORCED_TOKEN
-from bridge.sources.checks import check_rules, span
-from bridge.sources.kind import keys_of
+from bridge.sources.checks import check_capabilities, rounded_up_duration
+from bridge.sources.kind import config_keys_of
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
 
 def check_vault(
@@ -72,8 +72,8 @@ def check_vault(
             finding = replace(finding, unreachable=urlsplit(address).hostname)
         yield finding
         return None
-    units = Units(desired.sources)
-    view = look_at_vault(vault, units, now)
+    units = ReadUnits(desired.sources)
+    view = read_vault_view(vault, units, now)
     if error_of_all := _error_of_all_paths(vault, view):
         yield replace(error_of_all, cause=NO_VAULT)
         return None
@@ -85,7 +85,7 @@ def check_vault(
     if readers:
         yield from check_values(vault, view, readers, desired, now)
     else:
-        yield from check_names(vault, view, desired, now)
+        yield from check_field_names(vault, view, desired, now)
     yield from check_folders(units, view)
     yield from check_polling(vault, units, view, desired, settings)
     if needed_lease_rules(desired, settings.vault):
@@ -108,7 +108,7 @@ def _outage_message(vault: Vault) -> str:
 def _error_of_all_paths(vault: Vault, view: VaultView) -> Finding | None:
     """Return the one error that explains why no path can be read; None without such an error."""
     unreadable = [document for document in view.paths.values() if isinstance(document, Unreadable)]
-    outages = [document.message for document in unreadable if document.away]
+    outages = [document.message for document in unreadable if document.is_vault_unavailable]
     if outages and len(outages) == len(view.paths):
         return Finding(Level.ERROR, "vault", outages[0], Exit.UNREACHABLE)
     if _is_token_refused(vault, view):
@@ -123,7 +123,7 @@ def _is_token_refused(vault: Vault, view: VaultView) -> bool:
         if not (isinstance(document, Unreadable) and document.reason == Reason.PERMISSION_DENIED):
             return False
     try:
-        return not vault.may_look_at_itself() and not _may_ask_for_capabilities(vault)
+        return not vault.may_lookup_self() and not _may_ask_for_capabilities(vault)
     except VaultError:
         return False  # reported by the check of the token
 
@@ -147,7 +147,7 @@ def _check_source(
     vault: Vault, source: Source, document: Document | Unreadable, desired: Desired, now: float
 ) -> Iterator[Finding]:
     if isinstance(document, Unreadable):
-        yield _unreadable_finding(source, keys_of(source, desired), document, desired)
+        yield _unreadable_finding(source, config_keys_of(source, desired), document, desired)
     else:
         yield from kind_of(source).check(vault, source, document, desired, now)
 
@@ -165,7 +165,7 @@ def _unreadable_finding(
         return Finding(Level.NOTE, _auxiliary_keys(source, desired), message)
     message = f"{unreadable.reason}: {unreadable.message}"
     if unreadable.reason == Reason.PERMISSION_DENIED:
-        message += to_grant(*rules_for(source)[: None if where else 1])
+        message += missing_rules_suffix(*source_rules(source)[: None if where else 1])
     cause = None
     if unreadable.reason == Reason.MOUNT_MISSING and isinstance(source, KvPath):
         cause = f"no KV engine at {source.mount} in {source.namespace!r}"
@@ -188,13 +188,13 @@ def _auxiliary_keys(source: Source, desired: Desired) -> str:
 
 def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]:
     try:
-        if not vault.may_look_at_itself():
+        if not vault.may_lookup_self():
             message = (
                 "the bridge's token may not look itself up, so missing capabilities will look"
                 " like an expired token"
             )
-            yield Finding(Level.WARNING, "vault", message + to_grant(LOOKUP_SELF))
-        rules = [rule for rule in own_rules(settings, vault.role) if rule != LOOKUP_SELF]
+            yield Finding(Level.WARNING, "vault", message + missing_rules_suffix(LOOKUP_SELF))
+        rules = [rule for rule in own_token_rules(settings, vault.role) if rule != LOOKUP_SELF]
         granted = vault.capabilities([rule.path for rule in rules])
         policies = vault.own_token().get("policies") or ()
     except VaultRefused:
@@ -205,11 +205,13 @@ def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]
     for rule in rules:
         if not rule.is_granted_by(granted[rule.path]):
             message = f"the bridge's token lacks what is needed to {rule.why}"
-            yield Finding(Level.WARNING, "vault", message + to_grant(rule))
-    if NAME in policies and settings.policy not in policies:
+            yield Finding(Level.WARNING, "vault", message + missing_rules_suffix(rule))
+    if DEFAULT_NAME_IN_VAULT in policies and settings.policy not in policies:
         message = (
-            f"the bridge has logged in with the policy `{NAME}`, and `vault-bridge policy` is for"
-            f" `{settings.policy}`: if no other bridge has that login, set `vault.policy: {NAME}`;"
+            f"the bridge has logged in with the policy `{DEFAULT_NAME_IN_VAULT}`, "
+            "and `vault-bridge policy` is for"
+            f" `{settings.policy}`: if no other bridge has that login, set `vault.policy: "
+            f"{DEFAULT_NAME_IN_VAULT}`;"
             " else give this one a login of its own"
         )
         yield Finding(Level.NOTE, "vault.policy", message)
@@ -220,10 +222,10 @@ def _check_credential(vault: Vault, settings: VaultSettings, now: float) -> Iter
         yield from _check_token_file(vault, settings, now)
         return
     try:
-        expires_at = vault.credential_end()
+        expires_at = vault.credential_expiry()
     except VaultError:
         return  # reported above
-    if expires_at is not None and expires_at - now < CREDENTIAL_SOON:
+    if expires_at is not None and expires_at - now < CREDENTIAL_WARNING_SECONDS:
         message = (
             f"the bridge's secret id expires at {timestamp(expires_at)}:"
             " put a fresh one into its file"
@@ -233,22 +235,22 @@ def _check_credential(vault: Vault, settings: VaultSettings, now: float) -> Iter
 
 def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iterator[Finding]:
     try:
-        end = vault.token_end()
-        if end is None:
-            yield from _check_hidden_maximum(vault.own_token())
+        expiry = vault.token_expiry()
+        if expiry is None:
+            yield from _check_hidden_max_ttl(vault.own_token())
     except VaultError:
         return  # reported above
-    if end is None or end.at - now >= CREDENTIAL_SOON:
+    if expiry is None or expiry.at - now >= CREDENTIAL_WARNING_SECONDS:
         return
-    message = f"the bridge's token expires at {timestamp(end.at)}, and no renewal extends it:"
+    message = f"the bridge's token expires at {timestamp(expiry.at)}, and no renewal extends it:"
     remedy = f"put a fresh one, best a periodic one, into {settings.auth.files[0]}"
-    if end.like_an_agents:
+    if expiry.like_an_agents:
         yield Finding(Level.NOTE, "vault", f"{message} unless an agent replaces it, {remedy}")
     else:
         yield Finding(Level.WARNING, "vault", f"{message} {remedy}")
 
 
-def _check_hidden_maximum(token: Mapping[str, Any]) -> Iterator[Finding]:
+def _check_hidden_max_ttl(token: Mapping[str, Any]) -> Iterator[Finding]:
     """Note that a token of a periodic token role may have an end that no lookup shows."""
     if token.get("role") and token.get("expire_time"):
         message = (
@@ -276,11 +278,12 @@ def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
     elif settings.custody is None and token and not token.get("period"):
         message = (
             "without `vault.custody` each credential depends on its own login, which expires with"
-            f" its lease of {span(float(token.get('ttl') or 0))}: set `token_period` on the role,"
+            f" its lease of {rounded_up_duration(float(token.get('ttl') or 0))}: "
+            "set `token_period` on the role,"
             " or better `vault.custody.token_role`"
         )
         yield Finding(Level.ERROR, "vault", message, Exit.HELD)
-    yield from check_rules(vault, "vault", needed_lease_rules(desired, settings))
+    yield from check_capabilities(vault, "vault", needed_lease_rules(desired, settings))
     if settings.custody:
         yield from _check_token_role(vault, settings)
 
@@ -292,7 +295,9 @@ def _check_token_role(vault: Vault, settings: VaultSettings) -> Iterator[Finding
     try:
         role = vault.leases.token_role()
     except VaultRefused as error:
-        yield Finding(Level.WARNING, where, str(error) + (to_grant(rule) if rule else ""))
+        yield Finding(
+            Level.WARNING, where, str(error) + (missing_rules_suffix(rule) if rule else "")
+        )
         return
     except VaultError as error:
         yield Finding(Level.ERROR, where, str(error), Exit.UNREACHABLE)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from math import ceil, inf
 
-from bridge.check.outage import ReserveReader
+from bridge.check.outage import OutageToleranceReader
 from bridge.errors import VaultError
 from bridge.model.configuration.desired import Desired, DesiredSecret, LeaseRules
 from bridge.model.configuration.window import longest_closure
@@ -26,7 +26,7 @@ def check_windows(vault: Vault, view: VaultView, desired: Desired, now: float) -
     closed = longest_closure(desired.rollout.windows, now)
     if not closed:
         return
-    reader = ReserveReader(vault, view, now)
+    reader = OutageToleranceReader(vault, view, now)
     for secret in desired.secrets:
         if secret.source.is_renewed_by_vault:
             continue  # Vault rotates a single static role by itself, whatever its period

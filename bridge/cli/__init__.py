@@ -42,7 +42,7 @@ from bridge.cli import (
 from bridge.cli.init import command as init
 from bridge.cli.output import say
 from bridge.cli.overview import CommandsByTask
-from bridge.cli.shared import COMMON
+from bridge.cli.shared import COMMON_OPTIONS
 from bridge.errors import BridgeError, ConfigError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
@@ -58,7 +58,9 @@ def _version_message() -> str:
 
 
 @click.group(
-    cls=CommandsByTask, context_settings={"help_option_names": ["-h", "--help"]}, params=[*COMMON]
+    cls=CommandsByTask,
+    context_settings={"help_option_names": ["-h", "--help"]},
+    params=[*COMMON_OPTIONS],
 )
 @click.version_option(__version__, message=_version_message())
 def cli() -> None:
@@ -117,10 +119,10 @@ def _print_error(message: str) -> None:
         say(message, err=True)
         return
     from bridge.encode.console import TextConsole
-    from bridge.report.terminal.rows import print_words
+    from bridge.report.terminal.rows import print_wrapped
 
     for line in message.split("\n"):
-        print_words(line, TextConsole(stderr=True))
+        print_wrapped(line, TextConsole(stderr=True))
 
 
 GC_THRESHOLDS = (20_000, 2, 2)
@@ -153,8 +155,8 @@ def main() -> NoReturn:
         if getattr(error, "errno", None) == errno.ENOSPC:
             _print_error("Error: the disk to write to is full")
             sys.exit(Exit.UNEXPECTED)
-        logs.logger().error(Event.UNEXPECTED_ERROR, error=logs.where(error))
+        logs.logger().error(Event.UNEXPECTED_ERROR, error=logs.describe_traceback(error))
         sys.exit(Exit.UNEXPECTED)
     finally:
-        logs.let_go()
+        logs.discard_unwritable_output()
     sys.exit(Exit.DONE)

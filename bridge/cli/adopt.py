@@ -10,7 +10,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from bridge.cli.completion import configured
+from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, console, print_json
 from bridge.errors import BridgeError, Exit, NotGranted, VaultRefused
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from bridge.model.configuration.desired import Desired, DesiredSecret
     from bridge.model.stored.docker_secret import DockerSecret
     from bridge.model.swarm.view import SwarmView
-    from bridge.operate.adopt import Compared
+    from bridge.operate.adopt import HandMadeComparison
     from bridge.servers.swarm import Swarm
 
 
 @command
-@click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=configured)
+@click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=complete_configured_names)
 @click.option(
     "--pattern",
     "patterns",
@@ -96,8 +96,8 @@ def adopt(
     the next step.
     """
     from bridge.cli.adopt_locate import print_locations
-    from bridge.observe.swarm.read import look_at_swarm
-    from bridge.operate.follow import follow
+    from bridge.observe.swarm.read import read_swarm_view
+    from bridge.operate.follow import wait_for_request
     from bridge.operate.requests import Operator
     from bridge.runtime.processes import this_account
     from bridge.servers.swarm import Swarm
@@ -112,7 +112,7 @@ def adopt(
         print_locations(configuration, names, as_json=options.as_json)
         return
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = look_at_swarm(swarm, configuration.desired.instance, time.time())
+        view = read_swarm_view(swarm, configuration.desired.instance, time.time())
         adoptable, refused = _find_adoptable(
             configuration, names, swarm, view, patterns=patterns, config=options.config
         )
@@ -129,7 +129,7 @@ def adopt(
             print_progress = _print_nothing if options.as_json else say
             print_progress(summary)
             for name in adoptable if wait else ():
-                follow(swarm, configuration.desired, name, timeout, tell=print_progress)
+                wait_for_request(swarm, configuration.desired, name, timeout, tell=print_progress)
     _print_result(options, adoptable, refused, asks=is_requested)
     sys.exit(Exit.HELD if refused else Exit.DONE)
 
@@ -152,7 +152,7 @@ def _refuse_conflicts(given: Mapping[str, Any]) -> None:
 
 def _print_result(
     options: Options,
-    adoptable: Mapping[str, tuple[Compared, ...]],
+    adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
     refused: Mapping[str, str],
     *,
     asks: bool,
@@ -181,7 +181,7 @@ def _print_result(
             say(f"{name} is left as it is: {message}", err=True)
 
 
-def _is_unknown_to_vault(comparisons: tuple[Compared, ...]) -> bool:
+def _is_unknown_to_vault(comparisons: tuple[HandMadeComparison, ...]) -> bool:
     in_use = [each for each in comparisons if each.services and not each.only_alias]
     return bool(in_use) and not any(each.equal or each.same or each.near for each in in_use)
 
@@ -194,22 +194,22 @@ def _find_adoptable(
     *,
     patterns: tuple[str, ...],
     config: str,
-) -> tuple[dict[str, tuple[Compared, ...]], dict[str, str]]:
+) -> tuple[dict[str, tuple[HandMadeComparison, ...]], dict[str, str]]:
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
     from bridge.cli.adopt_entry import guards_refusal
     from bridge.cli.launched import stack_has_guard
-    from bridge.model.configuration.hand_made_names import owners_of
-    from bridge.model.swarm.engine_rights import GUARDED
-    from bridge.operate.adopt import CannotAdopt, compare, secrets_of
+    from bridge.model.configuration.hand_made_names import entries_by_exact_name
+    from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+    from bridge.operate.adopt import CannotAdopt, adoptable_secrets, compare_with_vault
     from bridge.servers.vault import Vault
 
     desired, now = configuration.desired, time.time()
-    adoptable: dict[str, tuple[Compared, ...]] = {}
+    adoptable: dict[str, tuple[HandMadeComparison, ...]] = {}
     refused: dict[str, str] = {}
-    is_guarded = GUARDED in swarm.version() or stack_has_guard()
+    is_guarded = GUARD_VERSION_KEY in swarm.version() or stack_has_guard()
     with closing(Vault.for_command(configuration.settings.vault)) as vault:
-        secrets = secrets_of(desired, names, vault, view, now)
-        owners = owners_of(secrets.values())
+        secrets = adoptable_secrets(desired, names, vault, view, now)
+        owners = entries_by_exact_name(secrets.values())
         for name in names or secrets:
             if name not in secrets:
                 refused[name] = "it is not in the configuration: add it there first"
@@ -223,7 +223,7 @@ def _find_adoptable(
                 continue
             servers = vault, swarm
             try:
-                comparisons = compare(
+                comparisons = compare_with_vault(
                     secrets[name],
                     desired.instance,
                     servers,
@@ -240,7 +240,7 @@ def _find_adoptable(
             elif names:
                 refused[name] = _why_nothing_is_adopted(secrets[name], view, is_guarded=is_guarded)
             elif why := _why_not_adopted(secrets[name], view):
-                in_use = ", ".join(each.name for each in _never_adopted(secrets[name], view))
+                in_use = ", ".join(each.name for each in _unadoptable_secrets(secrets[name], view))
                 say(f"Not adopted: {in_use}. {why}.", err=True)
     return adoptable, refused
 
@@ -263,20 +263,20 @@ def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarde
     )
 
 
-def _never_adopted(secret: DesiredSecret, view: SwarmView) -> list[DockerSecret]:
+def _unadoptable_secrets(secret: DesiredSecret, view: SwarmView) -> list[DockerSecret]:
     """Return the hand-made Docker secrets in use of a secret that cannot adopt any."""
-    from bridge.decide.versions.adoption import never_adopted
+    from bridge.decide.versions.adoption import why_not_adoptable
     from bridge.operate.locate import hand_made_in_use
 
-    if not never_adopted(secret):
+    if not why_not_adoptable(secret):
         return []
     return [docker for file in secret.names for docker in hand_made_in_use(secret, file, view)]
 
 
-def _users_of_never_adopted(secret: DesiredSecret, view: SwarmView) -> tuple[set[str], set[str]]:
+def _users_of_unadoptable(secret: DesiredSecret, view: SwarmView) -> tuple[set[str], set[str]]:
     """Return the services of those Docker secrets that the entry lists, and the others."""
     users: set[str] = set()
-    for docker in _never_adopted(secret, view):
+    for docker in _unadoptable_secrets(secret, view):
         users.update(service.name for service in view.services_by_secret[docker.id])
     listed = {mapping.service for mapping in secret.services}
     return users & listed, users - listed
@@ -284,12 +284,12 @@ def _users_of_never_adopted(secret: DesiredSecret, view: SwarmView) -> tuple[set
 
 def _why_not_adopted(secret: DesiredSecret, view: SwarmView) -> str | None:
     """Say what becomes of the services whose Docker secrets cannot be adopted; None without any."""
-    from bridge.decide.versions.adoption import never_adopted
+    from bridge.decide.versions.adoption import why_not_adoptable
 
-    listed, unlisted = _users_of_never_adopted(secret, view)
+    listed, unlisted = _users_of_unadoptable(secret, view)
     if not (listed or unlisted):
         return None
-    sentences = [never_adopted(secret)]
+    sentences = [why_not_adoptable(secret)]
     if listed:
         sentences.append(_restart_sentence(listed))
     if unlisted:
@@ -305,14 +305,14 @@ def _why_not_adopted(secret: DesiredSecret, view: SwarmView) -> str | None:
 
 
 def _restarted_services(
-    desired: Desired, adoptable: Mapping[str, tuple[Compared, ...]], view: SwarmView
+    desired: Desired, adoptable: Mapping[str, tuple[HandMadeComparison, ...]], view: SwarmView
 ) -> set[str]:
     """Return the services in which Vault's value replaces a Docker secret that is no version."""
     names: set[str] = set()
     for comparisons in adoptable.values():
         names.update(name for each in comparisons if each.only_alias for name in each.services)
     for secret in desired.secrets:
-        listed, _ = _users_of_never_adopted(secret, view)
+        listed, _ = _users_of_unadoptable(secret, view)
         names |= listed
     return names
 
@@ -322,20 +322,21 @@ def _restart_sentence(services: Iterable[str]) -> str:
     return f"The bridge restarts {names} with Vault's value, as soon as it runs with this entry"
 
 
-def _print_comparisons(adoptable: Mapping[str, tuple[Compared, ...]]) -> None:
-    from bridge.report.terminal.rows import Row, print_rows
+def _print_comparisons(adoptable: Mapping[str, tuple[HandMadeComparison, ...]]) -> None:
+    from bridge.report.terminal.rows import TerminalRow, print_rows
 
     if not adoptable:
         say("There is nothing to adopt.")
     for name, comparisons in adoptable.items():
         say(name)
         rows = (
-            Row("=" if e.equal else "-", e.docker.name, _describe(name, e)) for e in comparisons
+            TerminalRow("=" if e.equal else "-", e.docker.name, _describe(name, e))
+            for e in comparisons
         )
         print_rows(rows, console())
 
 
-def _describe(name: str, compared: Compared) -> str:
+def _describe(name: str, compared: HandMadeComparison) -> str:
     """Describe the effect of adopting a Docker secret, and name the services that use it."""
     if compared.only_alias:
         restart = f" {_restart_sentence(compared.services)}." if compared.services else ""
@@ -362,7 +363,7 @@ def _describe(name: str, compared: Compared) -> str:
     return ". ".join(sentences) + "."
 
 
-def _comparison_json(compared: Compared) -> dict[str, Any]:
+def _comparison_json(compared: HandMadeComparison) -> dict[str, Any]:
     return {
         "docker_secret": compared.docker.name,
         "version": compared.equal.version if compared.equal else None,

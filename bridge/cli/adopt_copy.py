@@ -14,7 +14,7 @@ import click
 
 from bridge import encode
 from bridge.cli.adopt_locate import find_values
-from bridge.cli.atomic_write import put
+from bridge.cli.atomic_write import write_atomically
 from bridge.cli.launched import bridges_environment
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
@@ -22,21 +22,27 @@ from bridge.cli.wait.environment import connect
 from bridge.config import load
 from bridge.config.add_key import with_key
 from bridge.config.docker_context import current_engine
-from bridge.config.include import read_whole
+from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import DEFAULT_MOUNT, own_mount
 from bridge.errors import Exit
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
-from bridge.model.swarm.engine_rights import GUARDED
+from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.versions.source import Source
-from bridge.operate.copy_values import Copier, Outcome, Result, deletion_after_copy, require_kv2
+from bridge.operate.copy_values import (
+    Copier,
+    CopyOutcome,
+    CopyResult,
+    deletion_after_copy,
+    require_kv2,
+)
 from bridge.operate.locate import ValueInUse
-from bridge.runtime.processes import is_launched, this_host
+from bridge.runtime.processes import this_host, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sidecar.engine import SOCKET
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.task_files import archive_command, read_archives, read_here
+from bridge.sidecar.task_files import archive_command, read_archives, read_local_task_files
 
 
 def copy_values(
@@ -50,7 +56,7 @@ def copy_values(
     paths = _by_path(find_values(configuration, names), names)
     _warn_of_default_mount(paths, configuration.settings.vault)
 
-    outcomes: list[Outcome] = []
+    outcomes: list[CopyOutcome] = []
     engine = _operators_engine(configuration.settings.docker)
     environ = _operators_variables(configuration.settings.vault)
     with connect(environ) as vault, closing(Swarm(engine)) as swarm:
@@ -59,7 +65,9 @@ def copy_values(
         copier = Copier(
             vault=vault,
             swarm=swarm,
-            read_here=partial(read_here, engine.host, swarm.info().get("DockerRootDir", "/")),
+            read_here=partial(
+                read_local_task_files, engine.host, swarm.info().get("DockerRootDir", "/")
+            ),
             archived=archived,
             add_decode=partial(_add_decode, options.config, dry_run=dry_run),
             dry_run=dry_run,
@@ -80,7 +88,7 @@ def copy_values(
         say(f"\nTo copy the values that cannot be read from here, run:\n  {next_step}")
     elif not outcomes:
         say("There is nothing to copy: no service has a hand-made Docker secret of these entries.")
-    return Exit.HELD if any(each.result is Result.LEFT for each in outcomes) else Exit.DONE
+    return Exit.HELD if any(each.result is CopyResult.LEFT for each in outcomes) else Exit.DONE
 
 
 def _by_path(values: list[ValueInUse], names: Collection[str]) -> dict[Source, list[ValueInUse]]:
@@ -107,8 +115,8 @@ def _warn_of_default_mount(paths: Collection[Source], vault: VaultSettings) -> N
         )
 
 
-def _warn_of_deletion(vault: Vault, source: Source, outcomes: Sequence[Outcome]) -> None:
-    if all(outcome.result is Result.LEFT for outcome in outcomes):
+def _warn_of_deletion(vault: Vault, source: Source, outcomes: Sequence[CopyOutcome]) -> None:
+    if all(outcome.result is CopyResult.LEFT for outcome in outcomes):
         return  # the path has none of these values
     if warning := deletion_after_copy(vault, source, time.time()):
         say(f"Warning: {warning}.", err=True)
@@ -117,7 +125,7 @@ def _warn_of_deletion(vault: Vault, source: Source, outcomes: Sequence[Outcome])
 def _operators_engine(configured: DockerSettings) -> DockerSettings:
     """Return the configured engine, or in place of a guard the one that `docker` would use."""
     with closing(Swarm(configured)) as swarm:
-        if GUARDED not in swarm.version():
+        if GUARD_VERSION_KEY not in swarm.version():
             return configured
     keys, _ = current_engine(os.environ)
     return DockerSettings(keys.pop("host", SOCKET), plaintext=False, **keys)
@@ -140,7 +148,7 @@ def _operators_variables(bridges: VaultSettings) -> dict[str, str]:
 
 def _add_decode(config: str, value: ValueInUse, *, dry_run: bool) -> str | None:
     """Give a value's entry ``decode: base64``; return its file, or None if that is not possible."""
-    source, key = read_whole(config).origin(("secrets", value.secret.name))
+    source, key = read_with_includes(config).origin(("secrets", value.secret.name))
     if value.file:
         key += ("files", value.file)
     file = Path(source.file).resolve()
@@ -150,7 +158,7 @@ def _add_decode(config: str, value: ValueInUse, *, dry_run: bool) -> str | None:
             return None
         if not dry_run:
             former = file.stat()
-            put(file, text.encode(), former.st_mode & 0o777)
+            write_atomically(file, text.encode(), former.st_mode & 0o777)
             with suppress(PermissionError):  # only root gives a file away
                 os.chown(file, former.st_uid, former.st_gid)
     except (OSError, UnicodeError, click.UsageError):
@@ -159,13 +167,13 @@ def _add_decode(config: str, value: ValueInUse, *, dry_run: bool) -> str | None:
 
 
 def _next_step(
-    outcomes: Sequence[Outcome], config: str, names: Collection[str], *, dry_run: bool
+    outcomes: Sequence[CopyOutcome], config: str, names: Collection[str], *, dry_run: bool
 ) -> str | None:
     """Return the command that repeats this one with the files of other nodes, if it needs any."""
     values = [outcome.value for outcome in outcomes if outcome.needs_archive]
     if not values:
         return None
-    words = [Launcher.of(os.environ).file.name if is_launched() else "vault-bridge"]
+    words = [Launcher.of(os.environ).file.name if was_started_by_launcher() else "vault-bridge"]
     if config != os.environ.get("BRIDGE_CONFIG", DEFAULT_CONFIG):
         words += ["-c", config]
     words += ["adopt", *names, "--copy", "--from", "-"]
@@ -174,11 +182,11 @@ def _next_step(
     return f"{archive_command(values, this_host())} | {encode.shell(*words)}"
 
 
-def _describe(outcome: Outcome, *, dry_run: bool) -> str:
+def _describe(outcome: CopyOutcome, *, dry_run: bool) -> str:
     value = outcome.value
-    if outcome.result is Result.PRESENT:
+    if outcome.result is CopyResult.PRESENT:
         text = f"already in {value.secret.source}"
-    elif outcome.result is Result.COPIED:
+    elif outcome.result is CopyResult.COPIED:
         verb = "would be copied" if dry_run else "copied"
         text = f"{verb} to {value.secret.source}, field {value.content.field}"
     else:
@@ -190,7 +198,7 @@ def _describe(outcome: Outcome, *, dry_run: bool) -> str:
     return f"{value.docker.name}: {text}"
 
 
-def _outcome_json(outcome: Outcome) -> dict[str, Any]:
+def _outcome_json(outcome: CopyOutcome) -> dict[str, Any]:
     value = outcome.value
     return {
         "name": value.name,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from bridge.config.include import read_whole
-from bridge.decide.versions.adoption import adoptable_for, never_adopted
+from bridge.config.include import read_with_includes
+from bridge.decide.versions.adoption import adoptable_for, why_not_adoptable
 from bridge.encode.yaml import inline
-from bridge.guard.rules import Rules
+from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.swarm.view import SwarmView
 
@@ -35,15 +35,15 @@ def guards_refusal(
         config: Its file.
         patterns, owners: As for ``compare``.
     """
-    if never_adopted(secret):
+    if why_not_adoptable(secret):
         return None  # only its aliases are handed over, which the guard allows
-    rules = Rules(desired, max_versions=0)
+    rules = GuardRules(desired, max_versions=0)
     hand_made = adoptable_for(secret, desired.instance, view, patterns=patterns, owners=owners)
     refused = sorted(each.name for each in hand_made if not rules.may_adopt(secret.name, each))
     if not refused:
         return None
     adopt_names = [*secret.adopt_names, *refused]
-    if rules.is_listed(secret.name):
+    if rules.has_own_entry(secret.name):
         return (
             "the guard adopts only configured names. Give its entry this line, and repeat `adopt`"
             f" without --pattern:\n    adopt_names: {inline(adopt_names)}"
@@ -57,9 +57,9 @@ def guards_refusal(
 
 def _entry_in_place_of_tree(secret: DesiredSecret, desired: Desired, config: str) -> dict[str, Any]:
     """Return the entry that gives a tree's secret the same source and content."""
-    for tree, keys in zip(desired.trees, read_whole(config).data["trees"], strict=True):
+    for tree, keys in zip(desired.trees, read_with_includes(config).data["trees"], strict=True):
         path = tree.place.path_of(secret.source)
-        if path is None or not tree.has(path) or tree.name_of(path) != secret.name:
+        if path is None or not tree.includes(path) or tree.name_of(path) != secret.name:
             continue
         whole_path = f"{keys['kv']['prefix'].strip('/')}/{path}".lstrip("/")
         kv = {"mount": keys["kv"]["mount"], "path": whole_path}

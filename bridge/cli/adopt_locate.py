@@ -13,7 +13,7 @@ from bridge.cli.output import say
 from bridge.cli.shared import print_json
 from bridge.config import Configuration
 from bridge.model.swarm.nodes import Node
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.locate import ValueInUse, values_in_use
 from bridge.runtime.processes import this_host
 from bridge.servers.swarm import Swarm
@@ -25,7 +25,7 @@ def find_values(configuration: Configuration, required: Collection[str]) -> list
     if unknown := set(required) - {secret.name for secret in desired.secrets}:
         raise click.UsageError(f"there is no entry {', '.join(sorted(unknown))} below `secrets`")
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = look_at_swarm(swarm, desired.instance, time.time())
+        view = read_swarm_view(swarm, desired.instance, time.time())
         node_names = {node.id: node.name for node in map(Node.read, swarm.nodes())}
     namespace = configuration.settings.vault.namespace
     return list(values_in_use(desired, view, node_names, this_host(), namespace))

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 
-def is_there(file: Path, data: bytes) -> bool:
+def file_has_content(file: Path, data: bytes) -> bool:
     """Return whether a file exists with exactly this content."""
     try:
         return file.read_bytes() == data
@@ -16,7 +16,7 @@ def is_there(file: Path, data: bytes) -> bool:
         return False
 
 
-def put(file: Path, data: bytes, mode: int = 0o644) -> None:
+def write_atomically(file: Path, data: bytes, mode: int = 0o644) -> None:
     """Write a file atomically: a concurrent reader sees either the old or the new content.
 
     Raises ``click.UsageError`` if the file cannot be written.
@@ -42,3 +42,8 @@ def put(file: Path, data: bytes, mode: int = 0o644) -> None:
 
 def _write_error(file: Path, error: OSError) -> click.UsageError:
     return click.UsageError(f"{file}: cannot be written ({error.strerror})")
+
+
+# Former names, which are released.
+is_there = file_has_content
+put = write_atomically

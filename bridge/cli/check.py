@@ -14,7 +14,7 @@ from bridge.cli.shared import Options, command, console, print_json
 if TYPE_CHECKING:
     from bridge.check import Finding
     from bridge.config import Configuration
-    from bridge.config.yaml_file import Source as YamlSource
+    from bridge.config.yaml_file import YamlDocument as YamlSource
 
 
 @command
@@ -50,38 +50,38 @@ def check(options: Options, *, values: bool, docker_host: str | None) -> None:
         docker = replace(configuration.settings.docker, host=docker_host)
         settings = replace(configuration.settings, docker=docker)
         configuration = replace(configuration, settings=settings)
-    exit_with(options, findings_of(options, configuration, values=values))
+    print_findings_and_exit(options, run_checks(options, configuration, values=values))
 
 
-def exit_with(options: Options, findings: list[Finding]) -> NoReturn:
+def print_findings_and_exit(options: Options, findings: list[Finding]) -> NoReturn:
     """Print findings, and exit with the code of the worst one."""
     from bridge.report.findings import print_findings
 
     if options.as_json:
         print_json({"findings": [finding.json() for finding in findings]})
     else:
-        print_findings(to_print(options, findings), console())
+        print_findings(findings_to_print(options, findings), console())
     sys.exit(max(finding.code for finding in findings))
 
 
-def to_print(options: Options, findings: list[Finding]) -> list[Finding]:
+def findings_to_print(options: Options, findings: list[Finding]) -> list[Finding]:
     """Return the findings for a reader: summed up, unless `--verbose` asks for each."""
-    from bridge.check.summary import summed_up
+    from bridge.check.summary import summarize_findings
 
-    return findings if options.verbose else summed_up(findings)
+    return findings if options.verbose else summarize_findings(findings)
 
 
-def findings_of(
+def run_checks(
     options: Options, configuration: Configuration, *, values: bool = False
 ) -> list[Finding]:
     """Run all checks, and give each finding its line in the configuration."""
     from bridge.check import Finding, Level
     from bridge.check import check as check_all
     from bridge.cli.launched import stack_findings
-    from bridge.config.include import read_whole
+    from bridge.config.include import read_with_includes
 
     findings = check_all(configuration.desired, configuration.settings, time.time(), values=values)
-    source = read_whole(options.config)
+    source = read_with_includes(options.config)
     located = [_with_line(finding, source) for finding in stack_findings(options.config, findings)]
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
     ignored = configuration.ignored_variables
@@ -90,5 +90,10 @@ def findings_of(
 
 def _with_line(finding: Finding, source: YamlSource) -> Finding:
     """Add to a finding the file and line of the configuration key that it concerns."""
-    file, line = source.place_of(finding.where)
+    file, line = source.file_and_line(finding.where)
     return replace(finding, place=(file, line)) if line else finding
+
+
+# Former names, which are released.
+exit_with = print_findings_and_exit
+findings_of = run_checks

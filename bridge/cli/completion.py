@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from bridge.config import Configuration
 
 SHELLS = ("bash", "zsh", "fish")
-PATIENCE = 2.0
+COMPLETION_TIMEOUT = 2.0
 """Timeout in seconds for collecting names."""
 
 
@@ -53,12 +53,16 @@ def completion(options: Options, *, shell: str) -> None:
         click.echo(script)
 
 
-def configured(context: click.Context, _: click.Parameter, prefix: str) -> list[CompletionItem]:
+def complete_configured_names(
+    context: click.Context, _: click.Parameter, prefix: str
+) -> list[CompletionItem]:
     """Offer the names of the secrets in the configuration."""
     return _completions(prefix, lambda: _configured_names(_config_file(context)))
 
 
-def unmapped(context: click.Context, _: click.Parameter, prefix: str) -> list[CompletionItem]:
+def complete_unmapped_names(
+    context: click.Context, _: click.Parameter, prefix: str
+) -> list[CompletionItem]:
     """Offer the names of mirrored secrets that are missing from the configuration."""
     return _completions(prefix, lambda: _unmapped_names(_config_file(context)))
 
@@ -79,7 +83,7 @@ def _completions(prefix: str, names: Callable[[], Iterable[str]]) -> list[Comple
 
     thread = threading.Thread(target=read_names, daemon=True)
     thread.start()
-    thread.join(PATIENCE)
+    thread.join(COMPLETION_TIMEOUT)
     return [CompletionItem(name) for name in sorted(set(candidates)) if name.startswith(prefix)]
 
 
@@ -88,9 +92,9 @@ def _configured_names(file: str) -> Iterator[str]:
 
     The names of a tree's secrets are in no file, so they are read from the swarm.
     """
-    from bridge.config.include import read_whole
+    from bridge.config.include import read_with_includes
 
-    data = read_whole(file).data
+    data = read_with_includes(file).data
     yield from data.get("secrets") or ()
     if data.get("trees"):
         yield from _mirrored_names(_load_quietly(file))
@@ -119,3 +123,8 @@ def _mirrored_names(configuration: Configuration) -> set[str]:
     origins = [origin for secret_labels in labels if (origin := origin_of(secret_labels))]
     instance = configuration.desired.instance
     return {origin.secret for origin in origins if origin.instance == instance}
+
+
+# Former names, which are released.
+configured = complete_configured_names
+unmapped = complete_unmapped_names

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, print_json, reading
-from bridge.errors import ConfigError, Problem
+from bridge.cli.shared import Options, command, print_json, unreadable_as_usage_error
+from bridge.errors import ConfigError, ConfigProblem
 
 if TYPE_CHECKING:
-    from bridge.setup.from_compose import Converted
+    from bridge.setup.from_compose import ConvertedSecrets
     from bridge.setup.stack_file import Stack
 
 
@@ -36,16 +36,16 @@ def show(options: Options, *, resolved: bool) -> None:
     It contains everything that `include` names, with `defaults` applied to each secret. Use it for
     a stack, since a Docker config is a single file.
     """
-    from bridge.config.one_file import for_json, one_file, written
+    from bridge.config.one_file import for_json, merged_configuration, to_yaml
 
     options.load()
-    document = one_file(options.config, os.environ if resolved else None)
+    document = merged_configuration(options.config, os.environ if resolved else None)
     if proxy := document["vault"].get("proxy"):
         document["vault"]["proxy"] = re.sub(r"//.*@", "//REDACTED@", proxy)
     if options.as_json:
         print_json(for_json(document))
     else:
-        click.echo(written(document), nl=False)
+        click.echo(to_yaml(document), nl=False)
 
 
 @command
@@ -145,7 +145,7 @@ def convert(
         click.echo(result.text, nl=False)
 
 
-def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
+def _next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
     if not result.secrets and stack.is_running:
         yield "No service uses a hand-made secret that needs an entry."
     elif not result.secrets:
@@ -191,9 +191,9 @@ def _declaration(key: str, name: str, stack: Stack) -> str:
 
 def _read_swarm(options: Options, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
-    from bridge.decide.services.unknown_kind import may_need_kind
-    from bridge.model.swarm.engine_rights import GUARDED
-    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.decide.services.unknown_kind import may_need_kind_setting
+    from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+    from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
     from bridge.setup.from_swarm import running_stack, stack_of
 
@@ -202,8 +202,8 @@ def _read_swarm(options: Options, name: str) -> Stack:
     with closing(Swarm(configuration.settings.docker)) as swarm:
         services = [service["Spec"] for service in swarm.services()]
         secrets = [secret["Spec"] for secret in swarm.secrets()]
-        is_guarded = GUARDED in swarm.version()
-        view = look_at_swarm(swarm, desired.instance, time.time(), rollout=desired.rollout)
+        is_guarded = GUARD_VERSION_KEY in swarm.version()
+        view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
     stacks = sorted(set(filter(None, map(stack_of, services))))
     if name and name not in stacks:
         present = ", ".join(stacks) or "none"
@@ -215,27 +215,27 @@ def _read_swarm(options: Options, name: str) -> Stack:
             " use the launcher on a manager.",
             err=True,
         )
-    workers = {service.name for service in view.services if may_need_kind(service, view)}
+    workers = {service.name for service in view.services if may_need_kind_setting(service, view)}
     return running_stack(services, secrets, desired, name or None, workers=workers)
 
 
 def read_stack(files: Sequence[str], name: str) -> Stack:
     """Read and merge the files of a stack; ``-`` means stdin. Raises ``ConfigError``."""
-    from bridge.config.yaml_file import read_any
+    from bridge.config.yaml_file import parse_yaml_text
     from bridge.runtime.text_files import read_text
     from bridge.setup.stack_file import Stack
 
     stack = Stack()
     for file in files:
-        with reading(file):
+        with unreadable_as_usage_error(file):
             text = read_text(sys.stdin.buffer if file == "-" else file)
-        source = read_any(file, text, as_text=True)
+        source = parse_yaml_text(file, text, as_text=True)
         if source.problems:
             raise ConfigError(tuple(source.problems))
         stack.add(source.data, source.problem, os.environ)
     if files and not stack.services:
         message = "it has no `services`: name all files of the stack"
-        raise ConfigError(tuple(stack.unfollowed) or (Problem(files[0], 0, "", message),))
+        raise ConfigError(tuple(stack.unfollowed) or (ConfigProblem(files[0], 0, "", message),))
     stack.name = name or stack.name
     return stack
 
@@ -244,19 +244,21 @@ def _validate(secrets: dict[str, Any]) -> None:
     """Raise the ``ConfigError`` that loading these entries would raise."""
     from pydantic import ValidationError
 
-    from bridge.config.rules import contradictions
+    from bridge.config.rules import cross_key_errors
     from bridge.config.schema import document_model
-    from bridge.config.validation_errors import translated
-    from bridge.config.yaml_file import Source
+    from bridge.config.validation_errors import problems_from_pydantic
+    from bridge.config.yaml_file import YamlDocument
     from bridge.sources import kinds
 
     vault = {"address": "https://vault", "auth": {"method": "token", "token_file": "token"}}
-    source = Source(file="the result would be invalid", data={"vault": vault, "secrets": secrets})
-    problems = contradictions(source)
+    source = YamlDocument(
+        file="the result would be invalid", data={"vault": vault, "secrets": secrets}
+    )
+    problems = cross_key_errors(source)
     try:
         document_model(kinds.KINDS).model_validate(source.data)
     except ValidationError as error:
-        problems += translated(source, error)
+        problems += problems_from_pydantic(source, error)
     if problems:
         raise ConfigError(tuple(problems))
 

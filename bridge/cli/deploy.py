@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
-from bridge.cli.atomic_write import is_there, put
+from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.init.questions import on_terminal
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
@@ -91,20 +91,20 @@ def _prepare(
     from bridge.sidecar.deployment import HAPROXY, install_secrets
     from bridge.sidecar.former_configs import own_configs
     from bridge.sidecar.launcher import MODE
-    from bridge.sidecar.progress import Expected
+    from bridge.sidecar.progress import ExpectedDeployment
 
     launcher = deployment.launcher
     # A deployed pin stays while its registry is down.
     published = os.environ.get("BRIDGE_PULLED", ""), deployment.deployed_image("bridge")
     images = {
-        "bridge": deployment.engine.pinned(launcher.image, published),
+        "bridge": deployment.engine.image_with_digest(launcher.image, published),
         "proxy": arguments["proxy_image"] or deployment.deployed_haproxy() or HAPROXY,
     }
     install_secrets(deployment.read_secrets())
     for line in _describe_changes(deployment, images):
         say(line, err=options.as_json)
     code = _review(options, deployment, force=arguments["force"])
-    if staleness := deployment.staleness():
+    if staleness := deployment.stale_folder_warning():
         say(f"Warning: {staleness}.", err=True)
     if code:
         _stop(options, code, "Nothing was deployed. Correct the errors, or use --force.")
@@ -116,15 +116,15 @@ def _prepare(
             click.confirm(question, abort=True, err=True)
         elif staleness:
             _stop(options, Exit.HELD, "Nothing was deployed. To undo that change, use --yes.")
-    deployment.engine.keep(images["bridge"], launcher.stack)
+    deployment.engine.tag_pinned_image(images["bridge"], launcher.stack)
     files = [
         (str(launcher.file), replace(launcher, image=images["bridge"]).text(), MODE),
-        (str(launcher.record), f"{deployment.origin.files}\n", 0o644),
+        (str(launcher.digest_file), f"{deployment.origin.files}\n", 0o644),
     ]
-    for file, present, text in deployment.rules.values():
+    for file, present, text in deployment.haproxy_rules.values():
         if present != text:
             files += [(f"{file}.old", present, 0o644)] * bool(present) + [(str(file), text, 0o644)]
-    expected = asdict(Expected.of(deployment))
+    expected = asdict(ExpectedDeployment.of(deployment))
     # Listed now, since a later config may be that of somebody else's deploy, and not yet in a spec.
     configs = own_configs(deployment.engine, launcher.stack)
     prepared = {"stack": expected, "files": files, "configs": configs}
@@ -141,7 +141,7 @@ def _stop(options: Options, code: Exit, message: str) -> NoReturn:
 
 def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iterator[str]:
     from bridge.runtime.text_files import decode
-    from bridge.sidecar.deployment import GENERATED
+    from bridge.sidecar.deployment import GENERATED_MARKER
     from bridge.sidecar.diffs import configuration_diff, text_diff
 
     guard = {"proxy": images["bridge"]} if deployment.stack.guarded else {}
@@ -153,38 +153,39 @@ def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iter
     if deployment.deployed_content:
         texts = decode(deployment.deployed_content), decode(deployment.content)
         yield from configuration_diff(*texts)
-    for file, present, text in deployment.rules.values():
+    for file, present, text in deployment.haproxy_rules.values():
         if present and present != text:
             yield from text_diff(file.name, present, text)
-            yield f'To keep your own {file}, delete its line with "{GENERATED}".'
+            yield f'To keep your own {file}, delete its line with "{GENERATED_MARKER}".'
 
 
 def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     """Print the plan and the findings of `check`; return ``Exit.DONE`` if the deploy may go on."""
     from bridge.check import Level
     from bridge.check.folder_lists import POLLING
-    from bridge.cli.check import findings_of, to_print
-    from bridge.decide.preview.forecast import foresee
+    from bridge.cli.check import findings_to_print, run_checks
+    from bridge.decide.preview.forecast import forecast_changes
     from bridge.report.findings import print_findings
     from bridge.report.status.plan import print_plan
-    from bridge.sidecar.checks import excusing_database
+    from bridge.sidecar.checks import downgrade_unreachable_database
     from bridge.sidecar.edits import undeployed_edit
 
     out, configuration = console(stderr=options.as_json), deployment.configuration
-    findings = findings_of(options, configuration)
+    findings = run_checks(options, configuration)
     if not undeployed_edit(deployment.engine, deployment.launcher, Path(options.config)):
-        findings = list(map(excusing_database, findings))  # its outage must not stop an upgrade
+        # its outage must not stop an upgrade
+        findings = list(map(downgrade_unreachable_database, findings))
     code = max(finding.code for finding in findings)
     if code in (Exit.DONE, Exit.HELD):  # another refused login would count towards a lockout
         desired = configuration.desired
         with open_loop(configuration) as loop:
             world, planned = loop.plan()
-            forecast = foresee(desired, world, planned, loop.memory, time.time())
-        max_in_flight = desired.rollout.most_in_flight(forecast.counts["roll"])
+            forecast = forecast_changes(desired, world, planned, loop.memory, time.time())
+        max_in_flight = desired.rollout.max_services_in_flight(forecast.counts["roll"])
         out.print()
         print_plan(planned, forecast, out, max_in_flight=max_in_flight, verbose=options.verbose)
     shown = [f for f in findings if f.level in (Level.WARNING, Level.ERROR) or f.where == POLLING]
-    print_findings(to_print(options, shown), out)
+    print_findings(findings_to_print(options, shown), out)
     return Exit.DONE if force else code
 
 
@@ -192,16 +193,16 @@ def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) 
     from bridge.report.status.origin import leader_json
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.former_configs import remove_unused
-    from bridge.sidecar.progress import Expected, wait
+    from bridge.sidecar.progress import ExpectedDeployment, wait_for_deploy
 
     prepared = json.loads((folder / _EXPECTED).read_text())
-    leader = wait(
-        launcher, Expected(**prepared["stack"]), timeout, lambda line: say(line, err=True)
+    leader = wait_for_deploy(
+        launcher, ExpectedDeployment(**prepared["stack"]), timeout, lambda line: say(line, err=True)
     )
     for file, text, mode in prepared["files"]:
         try:
-            if not is_there(Path(file), text.encode()):
-                put(Path(file), text.encode(), mode)
+            if not file_has_content(Path(file), text.encode()):
+                write_atomically(Path(file), text.encode(), mode)
         except click.UsageError as error:
             say(f"Warning: {error.message}", err=True)
     try:

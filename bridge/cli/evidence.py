@@ -14,17 +14,17 @@ from typing import TYPE_CHECKING
 import click
 
 from bridge import encode
-from bridge.cli.completion import configured
+from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import print_csv, say
-from bridge.cli.shared import Options, command, moment, print_json
+from bridge.cli.shared import Options, command, parse_time_option, print_json
 from bridge.errors import BridgeError, ConfigError, Exit, SwarmError, VaultRefused, VaultUnreachable
 from bridge.runtime.text_files import read_lines, read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.evidence.chain import Check, Line, Record, Verdict
+    from bridge.evidence.chain import ChainVerdict, Line, Record, SignatureCheck
     from bridge.evidence.reader import RecordFilter
-    from bridge.evidence.report import Report
+    from bridge.evidence.report import AuditReport
     from bridge.model.configuration.desired import Tree
     from bridge.model.configuration.settings import TransitKey
     from bridge.model.stored.audit_head import AuditHead
@@ -43,18 +43,20 @@ class NoEvidence(BridgeError):
     "--secret",
     default="",
     metavar="NAME",
-    shell_complete=configured,
+    shell_complete=complete_configured_names,
     help="Show the records of one secret.",
 )
 @click.option("--service", default="", metavar="NAME", help="Show the records of one service.")
 @click.option(
     "--since",
     metavar="TIME",
-    callback=moment,
+    callback=parse_time_option,
     help="Show records from this time on: a date or a time, in UTC where it has no offset, or a"
     " duration back from now, as 7d.",
 )
-@click.option("--until", metavar="TIME", callback=moment, help="Show records before this time.")
+@click.option(
+    "--until", metavar="TIME", callback=parse_time_option, help="Show records before this time."
+)
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @click.option("--report", "as_page", is_flag=True, help="Print a report in Markdown.")
 @click.option(
@@ -91,7 +93,7 @@ def evidence(
     the chain's end was lost with the state config, unless the period leaves that time out.
     """
     from bridge.evidence.reader import RecordFilter
-    from bridge.evidence.report import Report
+    from bridge.evidence.report import AuditReport
 
     # Without the configuration, neither a truncated log nor a forged signature is noticed.
     online = not offline and os.access(options.config, os.R_OK)
@@ -106,7 +108,7 @@ def evidence(
         scope = f" of the instance {configuration.desired.instance}" if configuration else ""
         notes.append(f"there is no record{scope}: with `audit` set, each act gets one")
     limits = _max_ages(configuration, record_filter, verdict.records)
-    report = Report(
+    report = AuditReport(
         verdict=verdict, wanted=record_filter, limits=limits, made=time.time(), checked=notes
     )
     _print_report(report, options=options, as_csv=as_csv, as_page=as_page)
@@ -122,7 +124,7 @@ def _verify(
     public_key: str | None,
     partial: bool,
     offline: bool,
-) -> tuple[Verdict, list[str]]:
+) -> tuple[ChainVerdict, list[str]]:
     """Return the verdict, and notes on the checks that were made."""
     from bridge.evidence.chain import verify
 
@@ -162,26 +164,26 @@ def _key_name(configuration: Configuration | None) -> str | None:
     return f"{audit.transit.mount}/{audit.transit.key}" if audit and audit.transit else None
 
 
-def _require_signature(verdict: Verdict, public_key: str) -> Verdict:
+def _require_signature(verdict: ChainVerdict, public_key: str) -> ChainVerdict:
     """Fail a log without any signature: whoever rewrites the chain can leave them out."""
-    from bridge.evidence.chain import Fault
+    from bridge.evidence.chain import ChainFault
 
     if verdict.signed or verdict.faults or verdict.lacks_a_check:
         return verdict
     message = "it has signed no record: the log was rewritten, or is not signed yet"
-    return replace(verdict, faults=(Fault(public_key, message),))
+    return replace(verdict, faults=(ChainFault(public_key, message),))
 
 
-def _without_verifier(verdict: Verdict) -> Verdict:
-    from bridge.evidence.chain import SIGNED
+def _without_verifier(verdict: ChainVerdict) -> ChainVerdict:
+    from bridge.evidence.chain import SIGNATURE_ACT
 
-    if all(record.get("act") != SIGNED for record in verdict.records):
+    if all(record.get("act") != SIGNATURE_ACT for record in verdict.records):
         return verdict
     gap = "the signatures are unverifiable without a key: set `audit.transit`, or `--public-key`"
     return replace(verdict, unverified=(*verdict.unverified, gap))
 
 
-def _mask_messages(verdict: Verdict) -> Verdict:
+def _mask_messages(verdict: ChainVerdict) -> ChainVerdict:
     """Mask the messages of verified records, which older releases stored unmasked (I6)."""
     from bridge.model.text.masking import mask_stored_text
 
@@ -197,17 +199,17 @@ def _mask_messages(verdict: Verdict) -> Verdict:
     return replace(verdict, records=tuple(records), notes=tuple(notes))
 
 
-def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bool) -> None:
+def _print_report(report: AuditReport, *, options: Options, as_csv: bool, as_page: bool) -> None:
     from bridge.evidence.report import csv_of, page_of
 
     if as_page:
         click.echo(page_of(report), nl=False)
         return
     verdict = report.verdict
-    records = list(filter(report.wanted.takes, verdict.records))
+    records = list(filter(report.wanted.matches, verdict.records))
     notes = [*report.checked, *verdict.notes]
-    if report.unrecorded:
-        notes.append(f"there are no records {report.unrecorded}")
+    if report.unrecorded_period:
+        notes.append(f"there are no records {report.unrecorded_period}")
     if options.as_json:
         faults = [{"place": fault.place, "message": fault.message} for fault in verdict.faults]
         document = {
@@ -231,15 +233,18 @@ def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bo
         say(f"Not verified: {encode.line(gap)}", err=True)
     if not (verdict.faults or verdict.unverified):
         extent = "the period's" if verdict.losses else len(verdict.records)
-        limit = ", which do not cover the period" if report.unrecorded else ""
+        limit = ", which do not cover the period" if report.unrecorded_period else ""
         say(f"Whole: {extent} records{limit}.", err=True)
 
 
 def _print_records(records: Sequence[Record]) -> None:
     """Print one line for each record. A rich table would take a minute for a long log."""
-    from bridge.evidence.report import SHORT, row_of
+    from bridge.evidence.report import TABLE_COLUMNS, row_of
 
-    rows = [list(SHORT), *([*map(encode.line, row_of(record, SHORT))] for record in records)]
+    rows = [
+        list(TABLE_COLUMNS),
+        *([*map(encode.line, row_of(record, TABLE_COLUMNS))] for record in records),
+    ]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
         click.echo("  ".join(map(str.ljust, row, widths)).rstrip())
@@ -305,11 +310,11 @@ def _read_log_lines(files: tuple[str, ...]) -> Iterator[Line]:
 
 def _lines_of_instance(lines: list[Line], configuration: Configuration | None) -> list[Line]:
     """Return the lines of the configured instance, or else of the only instance in the log."""
-    from bridge.evidence.reader import instances_of, of_instance
+    from bridge.evidence.reader import instances_of, lines_of_instance
 
     instances = instances_of(lines)
     if configuration is not None:
-        return of_instance(lines, configuration.desired.instance)
+        return lines_of_instance(lines, configuration.desired.instance)
     if len(instances) > 1:
         raise NoEvidence(
             f"these are records of several instances ({', '.join(instances)})",
@@ -326,7 +331,7 @@ def _require_known_names(
     A misspelt name must not look like a secret that nobody has rotated.
     """
     from bridge.evidence.reader import services_in
-    from bridge.model.text.suggestions import nearest
+    from bridge.model.text.suggestions import closest_name
 
     configured = configuration.desired.secrets if configuration else ()
     secrets = {str(record["secret"]) for record in records if "secret" in record}
@@ -338,7 +343,7 @@ def _require_known_names(
         ("service", record_filter.service, services),
     ):
         if name and name not in known_names:
-            suggestion = nearest(name, known_names)
+            suggestion = closest_name(name, known_names)
             raise NoEvidence(
                 f"neither the records nor the configuration have a {kind} {name}",
                 hint=f"did you mean {suggestion}?"
@@ -357,7 +362,7 @@ def _max_ages(
     limits |= {secret.name: secret.max_age for secret in configuration.desired.secrets}
     if record_filter.service:
         with_records = {
-            str(record.get("secret")) for record in records if record_filter.takes(record)
+            str(record.get("secret")) for record in records if record_filter.matches(record)
         }
         return {name: limit for name, limit in limits.items() if name in with_records}
     return {n: limit for n, limit in limits.items() if record_filter.secret in ("", n)}
@@ -380,7 +385,7 @@ def _tree_has_secret(tree: Tree, name: str, source: str) -> bool:
     """Return whether a tree maps ``source``, as records spell it, to the secret ``name``."""
     prefix = tree.place
     path = source.partition(" (namespace ")[0].removeprefix(f"{prefix.mount}/{prefix.place}")
-    return tree.has(path) and tree.name_of(path) == name and str(prefix.below(path)) == source
+    return tree.includes(path) and tree.name_of(path) == name and str(prefix.below(path)) == source
 
 
 # --- verifying with the servers -------------------------------------------------------------------
@@ -389,7 +394,7 @@ def _tree_has_secret(tree: Tree, name: str, source: str) -> bool:
 @contextmanager
 def _open_verifier(
     configuration: Configuration | None, public_key: str | None, *, offline: bool
-) -> Iterator[tuple[Check | None, str]]:
+) -> Iterator[tuple[SignatureCheck | None, str]]:
     """Yield a signature check and the verifier's name; None and empty if there is no verifier."""
     if public_key:
         yield _public_key_check(public_key), f"the public key in {public_key}"
@@ -408,7 +413,7 @@ def _open_verifier(
         yield None, ""
 
 
-def _signature_notes(verdict: Verdict, verifier: str) -> list[str]:
+def _signature_notes(verdict: ChainVerdict, verifier: str) -> list[str]:
     """Return a note on how much of the chain is signed; none without a verifier."""
     if not verifier:
         return []
@@ -450,14 +455,14 @@ def _read_head(
 _NOT_COMPARED = "the end of the chain was not compared with the swarm"
 
 
-def _public_key_check(name: str) -> Check:
-    from bridge.evidence.public_key import checks_with
+def _public_key_check(name: str) -> SignatureCheck:
+    from bridge.evidence.public_key import signature_check_from_keys
 
     try:
         content = read_text(name).encode()
     except OSError as error:
         raise _unreadable(name, error) from None
-    return checks_with(content, name)
+    return signature_check_from_keys(content, name)
 
 
 _WITHOUT_VAULT = (
@@ -466,7 +471,7 @@ _WITHOUT_VAULT = (
 )
 
 
-def _transit_check(vault: Vault, key: TransitKey) -> Check:
+def _transit_check(vault: Vault, key: TransitKey) -> SignatureCheck:
     from bridge.evidence.chain import Unverifiable
 
     def check(text: str, signature: str) -> str:

@@ -21,7 +21,7 @@ from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 
 if TYPE_CHECKING:
-    from bridge.guard.rules import Rules
+    from bridge.guard.rules import GuardRules
 
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
@@ -81,7 +81,7 @@ def guard(
     if listen.resolve() == engine.resolve():
         raise click.UsageError("--listen would replace the engine's socket: name another path")
     log, rules = logs.logger(), _rules(options, max_versions)
-    if not options.expects_a_file:
+    if not options.has_config_file:
         raise click.UsageError(f"there is no {options.config}: name the bridge's file with -c")
     refuse_new_privileges()
     signals = _receive_signals()
@@ -139,7 +139,7 @@ def _starting_to_listen(listen: Path, **fields: str) -> Iterator[None]:
     )
 
 
-def _rules(options: Options, max_versions: int) -> Rules:
-    from bridge.guard.rules import Rules
+def _rules(options: Options, max_versions: int) -> GuardRules:
+    from bridge.guard.rules import GuardRules
 
-    return Rules(options.load(swarm_only=True).desired, max_versions)
+    return GuardRules(options.load(swarm_only=True).desired, max_versions)

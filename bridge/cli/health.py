@@ -20,9 +20,9 @@ def health(options: Options) -> None:
     that waits for Vault or the swarm is healthy, and the output names what it waits for. The
     command needs no server, and no file but the configuration.
     """
-    from bridge.health.endpoint import ask
+    from bridge.health.endpoint import query_health
 
-    answer = ask(options.instance())
+    answer = query_health(options.instance())
     if options.as_json:
         print_json({"healthy": answer.healthy, "message": answer.message})
     else:

@@ -11,20 +11,20 @@ from typing import TYPE_CHECKING
 
 from bridge.cli.output import say
 from bridge.errors import SwarmError
-from bridge.runtime.processes import is_launched, this_container
+from bridge.runtime.processes import this_container, was_started_by_launcher
 
 if TYPE_CHECKING:
     from bridge.model.reporting.findings import Finding
-    from bridge.sidecar.engine import Engine
+    from bridge.sidecar.engine import OperatorEngine
     from bridge.sidecar.launcher import Launcher
 
-_EDITED = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
+_COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
 """Commands that read the operator's file."""
 
 _REQUESTS = frozenset(
     ("rollback", "pause", "resume", "retry", "rotate", "resync", "approve", "forget", "render")
 )
-_DEPLOYED = _REQUESTS | {"status", "evidence"}
+_COMMANDS_ON_DEPLOYED_CONFIG = _REQUESTS | {"status", "evidence"}
 """Commands about the running bridge, which an unfinished edit must not affect."""
 
 _WITHOUT_LOGIN = _REQUESTS | {"policy"}
@@ -37,7 +37,7 @@ _ENGINE_TIMEOUT = 3
 """Seconds that a command which needs no swarm, such as `wait`, waits for the engine."""
 
 
-def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
+def prepare_launched_command(config: str, command: str, arguments: dict[str, object]) -> str:
     """Return the configuration file that a command runs with.
 
     Args:
@@ -45,11 +45,15 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
     """
     if arguments.get("copy"):
         return config  # it keeps the operator's variables, and must come before the deploy
-    if command not in _EDITED | _DEPLOYED or arguments.get("engine") or arguments.get("own"):
+    if (
+        command not in _COMMANDS_ON_EDITED_CONFIG | _COMMANDS_ON_DEPLOYED_CONFIG
+        or arguments.get("engine")
+        or arguments.get("own")
+    ):
         _note_edit_if_the_swarm_answers(command)
         return config
-    if not is_launched():
-        if command in _EDITED and os.path.ismount(config) and _is_in_a_task():
+    if not was_started_by_launcher():
+        if command in _COMMANDS_ON_EDITED_CONFIG and os.path.ismount(config) and _is_in_a_task():
             say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
         return config
     from bridge.sidecar.engine import open_engine
@@ -58,10 +62,10 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
     launcher = Launcher.of(os.environ)
     login = command not in _WITHOUT_LOGIN and not any(map(arguments.get, _OPTIONS_WITHOUT_LOGIN))
     with open_engine() as engine:
-        uses_deployed = command in _DEPLOYED and Path(config) == launcher.config
+        uses_deployed = command in _COMMANDS_ON_DEPLOYED_CONFIG and Path(config) == launcher.config
         if uses_deployed and (deployed := _prepare_deployed(engine, launcher, login=login)):
             return deployed
-        if login or command in _EDITED:
+        if login or command in _COMMANDS_ON_EDITED_CONFIG:
             _prepare_edited(engine, launcher, config, command, login=login)
         else:
             _note_edit(engine, launcher, Path(config))
@@ -69,7 +73,7 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
 
 
 def _note_edit_if_the_swarm_answers(command: str) -> None:
-    if not is_launched() or command in _WITHOUT_NOTE:
+    if not was_started_by_launcher() or command in _WITHOUT_NOTE:
         return
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.launcher import Launcher
@@ -79,7 +83,7 @@ def _note_edit_if_the_swarm_answers(command: str) -> None:
         _note_edit(engine, launcher, launcher.config)
 
 
-def _note_edit(engine: Engine, launcher: Launcher, config: Path) -> None:
+def _note_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> None:
     """Say if the running stack lacks an edit, which often explains a command's answer."""
     from bridge.sidecar.edits import undeployed_edit
 
@@ -91,17 +95,17 @@ def _is_in_a_task() -> bool:
     return bool(os.environ.get("BRIDGE_HOST") and this_container())
 
 
-def _prepare_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str:
+def _prepare_deployed(engine: OperatorEngine, launcher: Launcher, *, login: bool) -> str:
     """Take on the deployed bridge's environment and login.
 
     Return the path of a copy of its configuration; empty if none is deployed.
     """
-    from bridge.sidecar.deployment import CONFIG, adopt_environment, install_secrets
+    from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, adopt_environment, install_secrets
     from bridge.sidecar.engine import container_spec, mounted_secrets
     from bridge.sidecar.stand_in import join_deployed_networks
 
     service = engine.services(launcher.stack).get(launcher.service)
-    content, container = engine.config(service, CONFIG), container_spec(service)
+    content, container = engine.config(service, CONFIG_PATH_IN_TASK), container_spec(service)
     if service is None or content is None:
         return ""
     if login:
@@ -121,7 +125,7 @@ def _prepare_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str
 
 
 def _prepare_edited(
-    engine: Engine, launcher: Launcher, config: str, command: str, *, login: bool
+    engine: OperatorEngine, launcher: Launcher, config: str, command: str, *, login: bool
 ) -> None:
     from bridge.sidecar.deployment import Deployment, install_secrets
     from bridge.sidecar.edits import awaits_adoption
@@ -133,7 +137,7 @@ def _prepare_edited(
         join_networks(engine, launcher, deployment.stack.networking)
     # A deploy before `adopt` would roll the services, so no step up to it may advise one.
     if command != "adopt":
-        if staleness := deployment.staleness():
+        if staleness := deployment.stale_folder_warning():
             say(f"Note: {staleness}.", err=True)
         elif command != "policy" or not awaits_adoption(engine, entries):
             _note_edit(engine, launcher, Path(config))
@@ -143,7 +147,7 @@ def _prepare_edited(
 
 def bridges_environment() -> dict[str, str]:
     """Return the environment with the stack's variables for Vault in place of the operator's."""
-    if not is_launched():
+    if not was_started_by_launcher():
         return dict(os.environ)
     from bridge.sidecar.launcher import Launcher
     from bridge.sidecar.stack_file import read_stack
@@ -155,9 +159,9 @@ def bridges_environment() -> dict[str, str]:
 
 def stack_has_guard() -> bool:
     """Return whether the launcher's stack has the guard, or gets it with the next deploy."""
-    if not is_launched():
+    if not was_started_by_launcher():
         return False
-    from bridge.model.swarm.service import GUARD
+    from bridge.model.swarm.service import GUARD_LABEL
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.guarding import SERVICE
     from bridge.sidecar.launcher import Launcher
@@ -168,13 +172,13 @@ def stack_has_guard() -> bool:
         return True
     with open_engine() as engine:
         proxy = engine.services(launcher.stack).get(f"{launcher.stack}_{SERVICE}")
-    return proxy is not None and GUARD in (proxy["Spec"].get("Labels") or {})
+    return proxy is not None and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
 
 
 def stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]:
     """Return the other findings, and with a launcher the conflicts of configuration and stack."""
     findings = list(others)
-    if not is_launched():
+    if not was_started_by_launcher():
         return findings
     from bridge.sidecar.checks import check_stack, with_networks
     from bridge.sidecar.deployment import Deployment
@@ -185,3 +189,7 @@ def stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]
         deployment = Deployment(engine, Launcher.of(os.environ), config)
         findings = [with_networks(finding, deployment) for finding in findings]
         return [*findings, *check_stack(deployment, config)]
+
+
+# Former names, which are released.
+prepared = prepare_launched_command

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from bridge.cli.check import exit_with
+from bridge.cli.check import print_findings_and_exit
 from bridge.cli.shared import Options, command
 
 
@@ -18,7 +18,7 @@ def notify(options: Options, *, test: bool) -> None:
     """
     from bridge.errors import NotDelivered
     from bridge.model.reporting.findings import Finding, Level
-    from bridge.report.notifications.messages import trial
+    from bridge.report.notifications.messages import trial_message
     from bridge.servers.receiver import send
 
     configuration = options.load()
@@ -29,7 +29,7 @@ def notify(options: Options, *, test: bool) -> None:
     receivers = configuration.settings.notify
     if not receivers:
         raise click.UsageError("the configuration has no `notify`")
-    message, findings = trial(configuration.desired.instance), list[Finding]()
+    message, findings = trial_message(configuration.desired.instance), list[Finding]()
     for index, receiver in enumerate(receivers):
         finding = Finding(Level.OK, f"notify[{index}]", f"{receiver.url_file}: accepted")
         try:
@@ -37,4 +37,4 @@ def notify(options: Options, *, test: bool) -> None:
         except NotDelivered as error:
             finding = Finding(Level.ERROR, f"notify[{index}]", str(error), error.exit_code)
         findings.append(finding)
-    exit_with(options, findings)
+    print_findings_and_exit(options, findings)

@@ -60,11 +60,11 @@ def plan(
     `poll.interval: auto`. Without such a bridge, or with `--vault`, the command asks Vault for all
     paths, which may take long.
     """
-    from bridge.decide.preview.forecast import foresee
+    from bridge.decide.preview.forecast import forecast_changes
     from bridge.model.cycle.plan_file import PlanFile
     from bridge.model.text.times import timestamp
     from bridge.report.status.exits import exit_code
-    from bridge.report.status.origin import print_view, view_json
+    from bridge.report.status.origin import print_snapshot_age, vault_data_origin_json
     from bridge.report.status.plan import plan_json, plan_markdown, print_plan
 
     if out and now:
@@ -75,21 +75,21 @@ def plan(
     desired = configuration.desired
     world, planned, memory, snapshot = _make_plan(configuration, ask_vault=ask_vault)
     at = time.time()
-    forecast = foresee(desired, world, planned, memory, at)
-    max_in_flight = desired.rollout.most_in_flight(forecast.counts["roll"])
+    forecast = forecast_changes(desired, world, planned, memory, at)
+    max_in_flight = desired.rollout.max_services_in_flight(forecast.counts["roll"])
     if out:
         file = PlanFile.of(desired.instance, desired.digest, timestamp(at), forecast.changes)
         _write_plan(out, file.write())
     if options.as_json:
-        print_json(plan_json(planned, forecast) | {"vault": view_json(snapshot)})
+        print_json(plan_json(planned, forecast) | {"vault": vault_data_origin_json(snapshot)})
     elif form == "markdown":
         click.echo(plan_markdown(forecast, max_in_flight=max_in_flight), nl=False)
     else:
         output = console(stderr=out == STDIO)
         print_plan(planned, forecast, output, max_in_flight=max_in_flight, verbose=options.verbose)
-        print_view(snapshot, output, at)
+        print_snapshot_age(snapshot, output, at)
         if out:
-            output.print(_written_message(out, beside=snapshot is not None))
+            output.print(_written_message(out, from_local_bridge=snapshot is not None))
     if tell and forecast.changes:
         sys.exit(Exit.CHANGES)
     sys.exit(exit_code(forecast))
@@ -97,24 +97,25 @@ def plan(
 
 def _write_plan(out: Path, text: str) -> None:
     """Write a plan to a file that only its owner can read, or to stdout."""
-    from bridge.cli.atomic_write import put
+    from bridge.cli.atomic_write import write_atomically
 
     if out == STDIO:
         click.echo(text, nl=False)
     elif not out.parent.is_dir():
         raise click.UsageError(f"{out}: there is no folder {out.parent}")
     else:
-        put(out, text.encode(), 0o600)
+        write_atomically(out, text.encode(), 0o600)
 
 
-def _written_message(out: Path, *, beside: bool) -> str:
+def _written_message(out: Path, *, from_local_bridge: bool) -> str:
     """Return a message on where the plan was written, and how to carry it out.
 
     Args:
-        beside: Whether a local bridge is running, which makes the changes without waiting.
+        from_local_bridge: Whether a local bridge is running, which makes the changes without
+            waiting.
     """
     where = "stdout" if out == STDIO else out
-    if beside:
+    if from_local_bridge:
         return f"Written to {where}, for a review only: the bridge that runs here does not wait."
     return f"Written to {where}; `vault-bridge sync --plan {out}` carries out this plan."
 
@@ -123,10 +124,12 @@ def _make_plan(
     configuration: Configuration, *, ask_vault: bool
 ) -> tuple[World, Plan, Memory, Snapshot | None]:
     """Plan with the local bridge's snapshot of Vault, or else by querying Vault."""
-    from bridge.operate.daemon_client import plan_beside
+    from bridge.operate.daemon_client import plan_from_local_snapshot
 
     local_plan = (
-        None if ask_vault else plan_beside(configuration, asking(configuration), fresh=True)
+        None
+        if ask_vault
+        else plan_from_local_snapshot(configuration, vault_source_reader(configuration), fresh=True)
     )
     if local_plan is not None:
         world, planned, snapshot = local_plan
@@ -136,15 +139,19 @@ def _make_plan(
         return world, planned, loop.memory, None
 
 
-def asking(configuration: Configuration) -> Callable[[Sequence[Source]], VaultView]:
+def vault_source_reader(configuration: Configuration) -> Callable[[Sequence[Source]], VaultView]:
     """Return a function that reads sources from Vault, with a login of its own."""
 
     def ask(sources: Sequence[Source]) -> VaultView:
-        from bridge.observe.vault.read import look_at_vault
+        from bridge.observe.vault.read import read_vault_view
         from bridge.servers.vault import Vault
-        from bridge.sources.units import Units
+        from bridge.sources.units import ReadUnits
 
         with closing(Vault.for_command(configuration.settings.vault)) as vault:
-            return look_at_vault(vault, Units(sources), time.time())
+            return read_vault_view(vault, ReadUnits(sources), time.time())
 
     return ask
+
+
+# Former names, which are released.
+asking = vault_source_reader

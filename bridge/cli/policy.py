@@ -72,7 +72,7 @@ def policy(
     same for every configuration, so none is read.
     """
     from bridge.report.policy import rules as written
-    from bridge.report.policy.script import script
+    from bridge.report.policy.script import setup_script
 
     if engine:
         _print_engine_rules(options)
@@ -84,21 +84,23 @@ def policy(
     kept = _kept_rules(configuration, warns=only) if prints_own else []
     bridge_parts, reader_parts = (
         written.policy_parts(desired, vault, kept),
-        written.reader_parts(desired, vault),
+        written.reader_policies(desired, vault),
     )
-    custody_parts = {written.custody_name(vault): written.custody_hcl(desired, vault)}
-    pipeline_parts = {written.pipeline_name(vault): written.pipeline_hcl(desired, vault)}
-    requester_parts = written.requester_parts(desired, vault)
+    custody_parts = {written.custody_policy_name(vault): written.custody_hcl(desired, vault)}
+    pipeline_parts = {written.pipeline_policy_name(vault): written.pipeline_hcl(desired, vault)}
+    requester_parts = written.requester_policies(desired, vault)
     if options.as_json:
         all_parts = bridge_parts | custody_parts | pipeline_parts | reader_parts | requester_parts
         policies = {name: hcl for name, hcl in all_parts.items() if hcl}
-        print_json({"policies": policies, "commands": list(written.commands(desired, vault, kept))})
+        print_json(
+            {"policies": policies, "commands": list(written.setup_commands(desired, vault, kept))}
+        )
     elif only and (reader or requester or part):
         raise click.UsageError(
             "--commands sets up the bridge itself: omit --reader, --requester and --part"
         )
     elif only:
-        click.echo(script(desired, vault, kept), nl=False)
+        click.echo(setup_script(desired, vault, kept), nl=False)
     elif custody:
         _print_policy(custody_parts, part, "custody tokens")
     elif pipeline:
@@ -117,7 +119,7 @@ def _print_engine_rules(options: Options) -> None:
     if options.as_json:
         print_json({"engine": engine_policy.rights_json()})
     else:
-        click.echo(engine_policy.haproxy(), nl=False)
+        click.echo(engine_policy.haproxy_config(), nl=False)
 
 
 def _kept_rules(configuration: Configuration, *, warns: bool) -> list[Rule]:
@@ -126,16 +128,16 @@ def _kept_rules(configuration: Configuration, *, warns: bool) -> list[Rule]:
     Args:
         warns: Whether to warn if the swarm cannot be read.
     """
-    from bridge.report.policy.kept import kept_rules
-    from bridge.report.policy.rules import held_lease_rules
+    from bridge.report.policy.kept import still_needed_rules
+    from bridge.report.policy.rules import existing_lease_rules
 
     desired, settings = configuration.desired, configuration.settings
     view = _read_swarm(configuration)
     if view is None:
         if warns:
             say(_WITHOUT_SWARM, err=True)
-        return list(held_lease_rules(settings.vault)) if settings.vault.custody else []
-    by_name = kept_rules(desired, settings.vault, view)
+        return list(existing_lease_rules(settings.vault)) if settings.vault.custody else []
+    by_name = still_needed_rules(desired, settings.vault, view)
     if by_name:
         names = ", ".join(sorted(by_name))
         say(f"The policy keeps the rights for {names}, which the swarm still has.", err=True)
@@ -148,12 +150,12 @@ def _read_swarm(configuration: Configuration) -> SwarmView | None:
     if socket != docker.host and not os.access(socket, os.W_OK):
         return None  # as on the machine of Vault's administrator, which is spared the imports
 
-    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
 
     try:
         with closing(Swarm(docker)) as swarm:
-            return look_at_swarm(swarm, configuration.desired.instance, time.time())
+            return read_swarm_view(swarm, configuration.desired.instance, time.time())
     except BridgeError:
         return None
 

@@ -17,7 +17,7 @@ def proposed_mount(options: Options, remedy: str) -> str:
     Args:
         remedy: How to use another mount, for the warning that this may be the wrong one.
     """
-    if not options.expects_a_file:
+    if not options.has_config_file:
         return DEFAULT_MOUNT
     try:
         configuration = load_without_vault(options.config, os.environ)

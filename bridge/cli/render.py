@@ -13,13 +13,13 @@ import click
 
 from bridge.cli.config import read_stack
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, print_json, reading
+from bridge.cli.shared import Options, command, print_json, unreadable_as_usage_error
 from bridge.errors import Exit
 
 if TYPE_CHECKING:
     from bridge.model.configuration.desired import Desired
     from bridge.model.swarm.view import SwarmView
-    from bridge.setup.render import Names
+    from bridge.setup.render import CurrentNames
     from bridge.setup.stack_file import Stack
 
 
@@ -94,24 +94,24 @@ def render(
 
 def _print_own_configs(options: Options) -> None:
     from bridge.runtime.text_files import read_bytes
-    from bridge.setup.render import own_configs
+    from bridge.setup.render import own_configs_override
 
     instance, config = options.load().desired.instance, Path(options.config)
     files = {}
     for key, file in {"bridge": config, "proxy": config.with_name("haproxy.cfg")}.items():
-        with reading(file), suppress(FileNotFoundError):
+        with unreadable_as_usage_error(file), suppress(FileNotFoundError):
             files[key] = file.name, read_bytes(file)
-    click.echo(own_configs(instance, files), nl=False)
+    click.echo(own_configs_override(instance, files), nl=False)
 
 
 def _print_names(
     options: Options, stack: Stack, version: str, instance: str, *, env: bool
 ) -> tuple[str, ...]:
     """Print the names in the requested form; return the secrets that have no version."""
-    from bridge.setup.render import current_names, merged, override, variables
+    from bridge.setup.render import compose_override, current_names, merge_names, version_variables
 
     by_keys = bool(stack.name or stack.services) or not (env or options.as_json)
-    by_instance: dict[str, Names] = {}
+    by_instance: dict[str, CurrentNames] = {}
     known_keys: set[str] = set()
     for desired, view in _read_instances(options, instance):
         names = current_names(desired, view)
@@ -121,7 +121,7 @@ def _print_names(
             names = _without_aliases(names.by_key(keys), stack, keys, desired, view)
         _warn_of_pending(names, view)
         by_instance[desired.instance] = names
-    names = merged(by_instance)
+    names = merge_names(by_instance)
     if unknown_keys := [key for key in stack.used() if key not in known_keys]:
         say(
             f"Left out, since they name no secret of the bridge: {', '.join(unknown_keys)}",
@@ -133,7 +133,10 @@ def _print_names(
         }
         print_json({"secrets": current, "absent": list(names.absent)})
     else:
-        click.echo(variables(names) if env else override(names, version or stack.version), nl=False)
+        click.echo(
+            version_variables(names) if env else compose_override(names, version or stack.version),
+            nl=False,
+        )
     return names.absent
 
 
@@ -143,32 +146,32 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
     Raises:
         ConfigError, SwarmUnreachable, NothingMirrored
     """
-    from bridge.decide.inputs.inferred import with_mirrored
-    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
+    from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
     from bridge.setup.from_labels import chosen_instances, desired_from_labels
 
     configuration = options.load(swarm_only=True)
     configured, docker = configuration.desired, configuration.settings.docker
     with closing(Swarm(docker)) as swarm:
-        view = look_at_swarm(swarm, configured.instance, time.time())
+        view = read_swarm_view(swarm, configured.instance, time.time())
         if (configured.secrets or configured.trees) and instance in ("", configured.instance):
-            return [(with_mirrored(configured, view), view)]
-        if options.expects_a_file and not instance:
+            return [(with_mirrored_tree_secrets(configured, view), view)]
+        if options.has_config_file and not instance:
             instance = configured.instance
         instances = []
         for name in chosen_instances(instance, view, docker.host):
             # Labels of a newer layout are noticed only in a read for their own instance.
             instance_view = (
-                view if name == configured.instance else look_at_swarm(swarm, name, time.time())
+                view if name == configured.instance else read_swarm_view(swarm, name, time.time())
             )
             instances.append((desired_from_labels(name, instance_view), instance_view))
         return instances
 
 
 def _without_aliases(
-    names: Names, stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
-) -> Names:
+    names: CurrentNames, stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
+) -> CurrentNames:
     from bridge.setup.alias_keys import alias_keys
 
     aliases = alias_keys(stack, keys, desired, view)
@@ -185,12 +188,12 @@ def _without_aliases(
     return names
 
 
-def _warn_of_pending(names: Names, view: SwarmView) -> None:
+def _warn_of_pending(names: CurrentNames, view: SwarmView) -> None:
     pending = {
         current.docker_name
         for current in names.current.values()
-        for other in view.mirrors_of(current.instance, current.secret)
-        if not current.may_be_followed
+        for other in view.versions_of(current.instance, current.secret)
+        if not current.is_rollout_complete
         and other.id != current.id
         and other.id in view.services_by_secret
     }

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from bridge import encode
-from bridge.cli.completion import configured, unmapped
+from bridge.cli.completion import complete_configured_names, complete_unmapped_names
 from bridge.cli.output import say
 from bridge.cli.shared import (
     Duration,
@@ -21,15 +21,15 @@ from bridge.cli.shared import (
     Options,
     command,
     has_default_timeout,
+    parse_version_or_name,
     print_json,
-    version_or_name,
 )
 from bridge.errors import ConfigError, Exit
-from bridge.model.stored.requests import Until
+from bridge.model.stored.requests import WaitUntil
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.decide.commands.expected import Expected
+    from bridge.decide.commands.expected_version import ExpectedVersion
     from bridge.model.configuration.desired import Desired
     from bridge.model.configuration.settings import DockerSettings
     from bridge.model.cycle.plan import Plan
@@ -42,8 +42,8 @@ _REASON = click.Option(
 _WAIT = click.Option(["--wait"], is_flag=True, help="Wait until it is carried out.")
 _WAIT_UNTIL = OptionalValue(
     ["--wait"],
-    alone=Until.ROLLED.value,
-    type=click.Choice([until.value for until in Until]),
+    alone=WaitUntil.ROLLED.value,
+    type=click.Choice([until.value for until in WaitUntil]),
     metavar="[=rolled|ended]",
     help="Wait until services are rolled; `=ended`: until the former credential is invalid too.",
 )
@@ -57,7 +57,7 @@ _TIMEOUT = Duration(
 def _request_command(
     wait: click.Option | None = _WAIT,
     *,
-    back: bool = False,
+    is_rollback: bool = False,
     afresh: bool = False,
     urgent: bool = False,
 ) -> Callable[[Callable[..., str]], click.Command]:
@@ -68,7 +68,7 @@ def _request_command(
 
     Args:
         wait: The command's ``--wait`` option; None if there is nothing to wait for.
-        back: Whether it is a rollback, whose outcome ignores the problems of newer versions.
+        is_rollback: Whether it is a rollback, whose outcome ignores the problems of newer versions.
         afresh: Whether ``--wait`` also waits for a leased credential's next generation, if the
             request makes one due.
         urgent: Whether it accepts an invalid configuration as long as the instance and the swarm
@@ -78,14 +78,15 @@ def _request_command(
 
     def decorate(make_request: Callable[..., str]) -> click.Command:
         return command(
-            _command_callback(make_request, back=back, afresh=afresh, urgent=urgent), *options
+            _command_callback(make_request, is_rollback=is_rollback, afresh=afresh, urgent=urgent),
+            *options,
         )
 
     return decorate
 
 
 def _command_callback(
-    make_request: Callable[..., str], *, back: bool, afresh: bool, urgent: bool
+    make_request: Callable[..., str], *, is_rollback: bool, afresh: bool, urgent: bool
 ) -> Callable[..., None]:
     """Return a callback that stores the request, reports it, and follows it with ``--wait``.
 
@@ -105,27 +106,33 @@ def _command_callback(
         configuration, desired, docker = _load_for_request(options, urgent=urgent)
         with closing(Swarm(docker)) as swarm:
             read_vault = partial(read_through_leader, swarm, desired.instance, Clock())
-            if back and configuration and arguments["to"] is None:
+            if is_rollback and configuration and arguments["to"] is None:
                 read_vault = partial(read_even_without_leader, swarm, configuration, Clock())
             operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
             summary = make_request(operator, **arguments)
             if not options.as_json:
                 say(summary)
                 if operator.has_requested and not wait:
-                    say(_only_recorded(**arguments))
+                    say(_not_awaited_note(**arguments))
             code = None
             try:
                 if wait and configuration is None:
                     say("Cannot wait for the result: that needs a valid configuration.", err=True)
                     code = Exit.USAGE
                 elif wait and configuration:
-                    until = Until(wait) if isinstance(wait, str) else Until.ROLLED
+                    until = WaitUntil(wait) if isinstance(wait, str) else WaitUntil.ROLLED
                     names = dict.fromkeys((arguments["name"], *arguments.get("more", ())))
                     follow = partial(
-                        _follow, options, configuration, swarm, until=until, afresh=afresh
+                        _wait_for_result, options, configuration, swarm, until=until, afresh=afresh
                     )
                     code = _await_all(
-                        options, operator, names, follow, timeout, back=back, until=until
+                        options,
+                        operator,
+                        names,
+                        follow,
+                        timeout,
+                        is_rollback=is_rollback,
+                        until=until,
                     )
             finally:
                 done = code == Exit.DONE
@@ -139,7 +146,7 @@ def _command_callback(
 
 
 def _last_line(wait: object) -> str:
-    return "Done. The former credential is no longer valid." if wait == Until.ENDED else "Done."
+    return "Done. The former credential is no longer valid." if wait == WaitUntil.ENDED else "Done."
 
 
 def _await_all(
@@ -149,8 +156,8 @@ def _await_all(
     follow: Callable[..., Plan],
     timeout: float,
     *,
-    back: bool,
-    until: Until,
+    is_rollback: bool,
+    until: WaitUntil,
 ) -> Exit:
     """Follow each secret's request within one timeout, and return the worst exit code."""
     began = time.monotonic()
@@ -162,17 +169,22 @@ def _await_all(
             say(warning, err=True)
         expected = [each for each in operator.expected if name in ("", each.secret)]
         plan = follow(name, remaining, expected=expected)
-        codes.append(_report_outcome(options, plan, name, expected, back=back))
-        if until == Until.ENDED:
+        codes.append(_report_outcome(options, plan, name, expected, is_rollback=is_rollback))
+        if until == WaitUntil.ENDED:
             codes.append(_report_unrevoked(plan, name))
     return max(codes)
 
 
 def _report_unrevoked(plan: Plan, name: str) -> Exit:
     """Warn if the credential that was to be replaced is still valid, and return the exit code."""
-    from bridge.decide.commands.awaited import unreplaced
+    from bridge.decide.commands.pending_work import still_valid_former_generations
 
-    kept = [f"v{number}" for c in plan.conditions if c.name == name for number in unreplaced(c)]
+    kept = [
+        f"v{number}"
+        for c in plan.conditions
+        if c.name == name
+        for number in still_valid_former_generations(c)
+    ]
     if not kept:
         return Exit.DONE
     say(
@@ -184,7 +196,9 @@ def _report_unrevoked(plan: Plan, name: str) -> Exit:
     return Exit.HELD
 
 
-def _only_recorded(*, name: str, now: bool = False, revoke_first: bool = False, **_: object) -> str:
+def _not_awaited_note(
+    *, name: str, now: bool = False, revoke_first: bool = False, **_: object
+) -> str:
     """Return the note that a command's exit code says nothing about the result."""
     status = f"vault-bridge status {name}".strip()
     if now or revoke_first:
@@ -219,29 +233,31 @@ def _load_for_request(
     return configuration, configuration.desired, configuration.settings.docker
 
 
-def _follow(
+def _wait_for_result(
     options: Options,
     configuration: Configuration,
     swarm: Swarm,
     name: str,
     timeout: float,
-    until: Until,
+    until: WaitUntil,
     *,
     afresh: bool,
-    expected: Sequence[Expected],
+    expected: Sequence[ExpectedVersion],
 ) -> Plan:
     """Wait until a request is carried out, and return the plan that follows.
 
     Progress is shown live on a terminal, and otherwise as lines. ``--json`` suppresses it, since a
     program expects a single document.
     """
-    from bridge.operate.follow import follow
+    from bridge.operate.follow import wait_for_request
 
     screen = options.screen(only=name)
     screen.configure(configuration)
-    print_progress = _print_nothing if options.as_json else screen.wait_for if screen.live else say
+    print_progress = (
+        _print_nothing if options.as_json else screen.set_waiting_message if screen.live else say
+    )
     with closing(screen):
-        return follow(
+        return wait_for_request(
             swarm,
             configuration.desired,
             name,
@@ -256,17 +272,22 @@ def _follow(
 
 
 def _report_outcome(
-    options: Options, plan: Plan, name: str, expected: Sequence[Expected], *, back: bool
+    options: Options,
+    plan: Plan,
+    name: str,
+    expected: Sequence[ExpectedVersion],
+    *,
+    is_rollback: bool,
 ) -> Exit:
     """Print the failures and holds after a request, and return the exit code."""
-    from bridge.report.status.exits import exit_code, outcome
-    from bridge.report.status.messages import words_of
+    from bridge.report.status.exits import exit_code, plan_for_exit_code
+    from bridge.report.status.messages import message_and_step_lines
 
-    result = outcome(plan, name, back=back)
+    result = plan_for_exit_code(plan, name, back=is_rollback)
     code = exit_code(result)
-    lines = [line for each in expected for line in each.mismatches(plan)]
+    lines = [line for each in expected for line in each.mismatch_messages(plan)]
     if code != Exit.DONE:
-        lines = list(words_of(*result.conditions, holds=result.holds))
+        lines = list(message_and_step_lines(*result.conditions, holds=result.holds))
     elif lines:
         code = Exit.HELD
     if not options.as_json:
@@ -280,7 +301,7 @@ def _print_nothing(_text: str) -> None:
 
 
 @_request_command(wait=None, urgent=True)
-@click.argument("name", default="", shell_complete=configured)
+@click.argument("name", default="", shell_complete=complete_configured_names)
 def pause(operator: Operator, *, name: str, reason: str) -> str:
     """Pause the rollouts of one secret, or of all.
 
@@ -291,7 +312,7 @@ def pause(operator: Operator, *, name: str, reason: str) -> str:
 
 
 @_request_command(afresh=True, urgent=True)
-@click.argument("name", default="", shell_complete=configured)
+@click.argument("name", default="", shell_complete=complete_configured_names)
 def resume(operator: Operator, *, name: str, reason: str) -> str:
     """Lift the pause of one secret, or of all; if nothing is paused, undo the `rollback`.
 
@@ -300,12 +321,12 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     return operator.resume(name, reason)
 
 
-@_request_command(back=True, urgent=True)
-@click.argument("name", shell_complete=configured)
+@_request_command(is_rollback=True, urgent=True)
+@click.argument("name", shell_complete=complete_configured_names)
 @click.option(
     "--to",
     metavar="N",
-    callback=version_or_name,
+    callback=parse_version_or_name,
     help="Rollback target: a version, or a Docker secret's name. Default: the last version with"
     " other content that has worked, and on which no service has failed.",
 )
@@ -321,8 +342,8 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
 
 
 @_request_command(afresh=True, urgent=True)
-@click.argument("name", shell_complete=configured)
-@click.argument("more", nargs=-1, metavar="[NAME]...", shell_complete=configured)
+@click.argument("name", shell_complete=complete_configured_names)
+@click.argument("more", nargs=-1, metavar="[NAME]...", shell_complete=complete_configured_names)
 def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] = ()) -> str:
     """Retry a failed or blocked rollout now.
 
@@ -332,7 +353,7 @@ def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] =
 
 
 @_request_command(wait=_WAIT_UNTIL)
-@click.argument("name", shell_complete=configured)
+@click.argument("name", shell_complete=complete_configured_names)
 @click.option("--now", is_flag=True, help="Revoke the former credential as soon as it is unused.")
 @click.option("--revoke-first", is_flag=True, help="Revoke it while in use; causes an outage.")
 def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reason: str) -> str:
@@ -345,7 +366,7 @@ def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reas
 
 
 @_request_command()
-@click.argument("name", shell_complete=configured)
+@click.argument("name", shell_complete=complete_configured_names)
 def resync(operator: Operator, *, name: str, reason: str) -> str:
     """Recreate the current version with the present `format`, `template` and so on, and roll it.
 
@@ -355,7 +376,7 @@ def resync(operator: Operator, *, name: str, reason: str) -> str:
 
 
 @_request_command()
-@click.argument("name", default="", shell_complete=configured)
+@click.argument("name", default="", shell_complete=complete_configured_names)
 @click.option(
     "--all-waves",
     is_flag=True,
@@ -380,7 +401,7 @@ def approve(
 
 
 @_request_command(wait=None)
-@click.argument("name", shell_complete=unmapped)
+@click.argument("name", shell_complete=complete_unmapped_names)
 def forget(operator: Operator, *, name: str, reason: str) -> str:
     """Remove the versions of a secret that is no longer in the configuration.
 

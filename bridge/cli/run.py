@@ -33,15 +33,15 @@ def run(options: Options) -> None:
     On a terminal it shows the services that it rolls, and logs only problems and changes. With
     `--log-format` or `--log-level` it logs everything, as it does without a terminal.
     """
-    from bridge.evidence.auditor import Unwritten
-    from bridge.health.endpoint import answering
+    from bridge.evidence.auditor import PendingEvidence
+    from bridge.health.endpoint import serving_queries
     from bridge.health.heartbeat import Heartbeat
-    from bridge.loop.outage import Knowledge
-    from bridge.model.reporting.vitals import judge
-    from bridge.operate.daemon_client import tell
-    from bridge.publish import Publishing
-    from bridge.publish.sinks import outlets
-    from bridge.publish.vault_status import VaultStatus
+    from bridge.loop.outage import LastSwarmRead
+    from bridge.model.reporting.vitals import health_status
+    from bridge.operate.daemon_client import snapshot_for_command
+    from bridge.publish import SinkDispatcher
+    from bridge.publish.sinks import create_sinks
+    from bridge.publish.vault_status import VaultStatusSink
     from bridge.runtime.processes import refuse_new_privileges
     from bridge.servers.rechecks import Rechecks
     from bridge.servers.vault import Vault
@@ -49,7 +49,7 @@ def run(options: Options) -> None:
     # SIGTERM is a clean exit also while no loop handles it: at start-up and during a reload.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.DONE))
     refuse_new_privileges()
-    screen = options.screen(table=False) if options.is_watched else None
+    screen = options.screen(table=False) if options.shows_live_progress else None
     log = logs.logger()
     configuration = options.load(warn=True)
     log.info(
@@ -59,10 +59,12 @@ def run(options: Options) -> None:
     )
     vault = Vault(configuration.settings.vault)
     heartbeat = Heartbeat()
-    status = VaultStatus(lambda: vault, log)
-    publishing = Publishing((*outlets(heartbeat, log), status, *([screen] if screen else [])), log)
-    hangups, unwritten = _Hangups(), Unwritten()
-    knowledge, rechecks = Knowledge(), Rechecks()  # both outlive a reload
+    status = VaultStatusSink(lambda: vault, log)
+    publishing = SinkDispatcher(
+        (*create_sinks(heartbeat, log), status, *([screen] if screen else [])), log
+    )
+    sighup, pending_evidence = _SighupHandler(), PendingEvidence()
+    last_swarm_read, rechecks = LastSwarmRead(), Rechecks()  # both outlive a reload
     while True:
         publishing.configure(configuration)
         with (
@@ -71,33 +73,33 @@ def run(options: Options) -> None:
                 vault,
                 heartbeat,
                 publishing.publish,
-                unwritten,
-                knowledge,
+                pending_evidence,
+                last_swarm_read,
                 rechecks=rechecks,
             ) as loop,
-            answering(
+            serving_queries(
                 configuration.desired.instance,
-                lambda: judge(*heartbeat.look()),
-                partial(tell, loop, configuration.settings.vault),
+                lambda: health_status(*heartbeat.snapshot()),
+                partial(snapshot_for_command, loop, configuration.settings.vault),
             ),
         ):
-            hangups.end(loop)
+            sighup.attach(loop)
             if screen:
-                screen.is_ending = partial(getattr, loop, "ended")
+                screen.is_stopping = partial(getattr, loop, "is_stopped")
             loop.run()
-        if loop.ended or not hangups.came:
+        if loop.is_stopped or not sighup.received:
             break
-        hangups.came = False
+        sighup.received = False
         try:
             former, configuration = configuration, options.load(warn=True)
-            heartbeat.refused = ()
+            heartbeat.config_errors = ()
             log.info(Event.CONFIGURATION_RELOADED)
             if configuration.settings.vault != former.settings.vault:
                 status.close()  # while its login is valid
                 vault.close()
                 vault = Vault(configuration.settings.vault)
         except ConfigError as error:
-            heartbeat.refused = _log_rejection(error)
+            heartbeat.config_errors = _log_rejection(error)
     publishing.close()
     vault.close()
     log.info(Event.STOPPED)
@@ -116,35 +118,35 @@ def _log_rejection(error: ConfigError) -> tuple[str, ...]:
 def _print_final_status(screen: Screen) -> None:
     """Print the state of all secrets after a bridge on a terminal was stopped."""
     from bridge.report.status.table import print_status
-    from bridge.report.terminal.progress import left_over
+    from bridge.report.terminal.progress import unfinished_work_message
 
     if screen.conditions:
         print_status(screen.conditions, console(), time.time())
-    if screen.seen.rolls:
-        screen.conclude(left_over(screen.seen, "Interrupted."))
+    if screen.progress.rolls:
+        screen.print_closing_message(unfinished_work_message(screen.progress, "Interrupted."))
 
 
-class _Hangups:
+class _SighupHandler:
     """Handles SIGHUP by interrupting the loop, so that a new one starts with the reloaded file.
 
     A signal between two loops interrupts the next one at once, since the file may have changed
     again.
 
     Attributes:
-        came: Whether a signal arrived since this was last reset.
+        received: Whether a signal arrived since this was last reset.
     """
 
     def __init__(self) -> None:
-        self.came = False
+        self.received = False
         self._interrupt: Callable[[], object] = lambda: None
         signal.signal(signal.SIGHUP, self._on_hangup)
 
     def _on_hangup(self, *_: object) -> None:
-        self.came = True
+        self.received = True
         self._interrupt()
 
-    def end(self, loop: Loop) -> None:
+    def attach(self, loop: Loop) -> None:
         """Interrupt this loop at the next SIGHUP, or now if one has already arrived."""
         self._interrupt = loop.interrupt
-        if self.came:
+        if self.received:
             loop.interrupt()

@@ -13,11 +13,11 @@ from rich.live import Live
 from rich.segment import ControlType
 from rich.text import Text
 
-from bridge.decide.status.advice_facts import configured_keys
+from bridge.decide.status.advice_facts import settings_already_made
 from bridge.encode.console import TextConsole
 from bridge.report.terminal.live_lines import live_lines, name_width, roll_line
-from bridge.report.terminal.progress import LiveProgress, follow
-from bridge.report.terminal.rows import DONE, HELD, print_words
+from bridge.report.terminal.progress import LiveProgress, updated_progress
+from bridge.report.terminal.rows import DONE, HELD, print_wrapped
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from bridge.model.cycle.conditions import Condition
     from bridge.model.cycle.plan import CycleReport
 
-REFRESHES = 2.0
+REFRESHES_PER_SECOND = 2.0
 """Refreshes per second; the elapsed times keep counting between cycles."""
 
 
@@ -42,22 +42,22 @@ class Screen:
 
     Attributes:
         live: Whether it shows anything.
-        seen: The rollouts in progress after the latest cycle.
+        progress: The rollouts in progress after the latest cycle.
         conditions: The state of each secret after the latest cycle that had a plan.
         kinds: The source type of each configured secret, by name.
         configured: The settings that each of them has already, and that no step should advise.
-        is_ending: Returns whether a stop was requested, which may take some seconds.
+        is_stopping: Returns whether a stop was requested, which may take some seconds.
     """
 
     name = "terminal"
 
     def __init__(self, *, live: bool, first: str = "", only: str = "") -> None:
         self.live = live
-        self.seen = LiveProgress()
+        self.progress = LiveProgress()
         self.conditions: tuple[Condition, ...] = ()
         self.kinds: dict[str, str] = {}
         self.configured: dict[str, tuple[Setting, ...]] = {}
-        self.is_ending: Callable[[], bool] = lambda: False
+        self.is_stopping: Callable[[], bool] = lambda: False
         self._waiting_for = first
         self._only = only
         self._instance = ""
@@ -73,31 +73,38 @@ class Screen:
         self.configured.clear()
         for secret in configuration.desired.secrets:
             self.kinds[secret.name] = secret.kind
-            self.configured[secret.name] = tuple(configured_keys(secret))
+            self.configured[secret.name] = tuple(settings_already_made(secret))
         self._refresh()
 
-    def wait_for(self, text: str) -> None:
+    def set_waiting_message(self, text: str) -> None:
         """Set the message that is shown while no service is being rolled."""
         self._waiting_for = text
         self._refresh()
 
+    wait_for = set_waiting_message  # released name
+
     def publish(self, report: CycleReport) -> None:
         """Show the state after a cycle. Each finished rollout gets a permanent line."""
-        if self.seen.mirrored is None:
+        if self.progress.mirrored is None:
             self._waiting_for = ""
         self.conditions = report.plan.conditions if report.plan else self.conditions
-        before, self.seen = self.seen, follow(self.seen, report, self._instance, self._only)
+        before, self.progress = (
+            self.progress,
+            updated_progress(self.progress, report, self._instance, self._only),
+        )
         self._refresh()
         if not self.live:
             return
         width = self._console.width
-        if self.seen.leader != before.leader:
-            leader = f"The bridge on {self.seen.leader}" if self.seen.leader else "This bridge"
+        if self.progress.leader != before.leader:
+            leader = (
+                f"The bridge on {self.progress.leader}" if self.progress.leader else "This bridge"
+            )
             self._print_permanent(Text(f"{leader} leads.", style="dim"))
-        for name in self.seen.created:
+        for name in self.progress.created:
             self._print_permanent(Text.assemble(("+", DONE), f" {name}"))
-        for roll in self.seen.ended:
-            self._print_permanent(roll_line(roll, report.at, name_width(self.seen, width)))
+        for roll in self.progress.ended:
+            self._print_permanent(roll_line(roll, report.at, name_width(self.progress, width)))
 
     def close(self) -> None:
         """Remove the live lines, and print a blank line below the permanent ones."""
@@ -111,11 +118,13 @@ class Screen:
             self._live_display.stop()
             self._live_display, self._line_lengths = None, []
 
-    def conclude(self, text: str) -> None:
+    def print_closing_message(self, text: str) -> None:
         """Print the command's closing message, also without a terminal."""
         if self._console.is_terminal:
             self._console.print()
-        print_words(text, self._console)
+        print_wrapped(text, self._console)
+
+    conclude = print_closing_message  # released name
 
     def write(self, text: str) -> None:
         """Print a log line above the live lines."""
@@ -141,7 +150,7 @@ class Screen:
         """Start, refresh or stop the live lines, which exist only while work is in progress."""
         if not self.live:
             return
-        progress = self.seen
+        progress = self.progress
         if not (
             progress.rolls
             or progress.turns
@@ -156,7 +165,7 @@ class Screen:
             self._live_display = Live(
                 console=self._console,
                 get_renderable=self._render,
-                refresh_per_second=REFRESHES,
+                refresh_per_second=REFRESHES_PER_SECOND,
                 transient=True,
                 redirect_stdout=False,
                 redirect_stderr=False,
@@ -167,11 +176,13 @@ class Screen:
     def _render(self) -> Text:
         width, height = self._console.size
         self._erase_wrapped_rows(width)
-        waiting_for = "Exiting after the current request" if self.is_ending() else self._waiting_for
-        if waiting_for and (self.is_ending() or not self.seen.rolls):
+        waiting_for = (
+            "Exiting after the current request" if self.is_stopping() else self._waiting_for
+        )
+        if waiting_for and (self.is_stopping() or not self.progress.rolls):
             lines = Text(f"… {waiting_for}", style="dim")
         else:
-            lines = live_lines(self.seen, time.time(), width, height)
+            lines = live_lines(self.progress, time.time(), width, height)
         self._line_lengths = [cell_len(line) for line in lines.plain.split("\n")]
         return lines
 

@@ -18,7 +18,7 @@ from click.core import ParameterSource
 
 from bridge import encode
 from bridge.cli.examples import EXAMPLES
-from bridge.cli.launched import prepared
+from bridge.cli.launched import prepare_launched_command
 from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
 from bridge.model.reporting.events import Event
@@ -30,16 +30,18 @@ if TYPE_CHECKING:
 
     from bridge.cli.screen import Screen
     from bridge.config import Configuration
-    from bridge.evidence.auditor import Unwritten
+    from bridge.evidence.auditor import PendingEvidence
     from bridge.health.heartbeat import Heartbeat
     from bridge.loop.controller import Loop
-    from bridge.loop.outage import Knowledge
+    from bridge.loop.outage import LastSwarmRead
     from bridge.model.cycle.plan import CycleReport
     from bridge.servers.rechecks import Rechecks
     from bridge.servers.vault import Vault
 
 
-def seconds(_context: click.Context, _option: click.Parameter, value: str | None) -> float | None:
+def parse_duration_option(
+    _context: click.Context, _option: click.Parameter, value: str | None
+) -> float | None:
     """Parse seconds, or a duration as in the configuration; None if the option is not given."""
     if value is None:
         return None
@@ -50,7 +52,9 @@ def seconds(_context: click.Context, _option: click.Parameter, value: str | None
         raise click.BadParameter(message) from None
 
 
-def moment(_context: click.Context, _option: click.Parameter, value: str | None) -> float | None:
+def parse_time_option(
+    _context: click.Context, _option: click.Parameter, value: str | None
+) -> float | None:
     """Parse a time into seconds since the epoch; None if the option is not given.
 
     Accepts a date, which means its midnight, a date with a time, or a duration before now. Without
@@ -72,7 +76,7 @@ def moment(_context: click.Context, _option: click.Parameter, value: str | None)
         raise click.BadParameter(f"{message} seven days ago") from None
 
 
-def version_or_name(
+def parse_version_or_name(
     _context: click.Context, _option: click.Parameter, value: str | None
 ) -> int | str | None:
     """Parse a version number, also as `status` shows it (``v7``), or a Docker secret's name."""
@@ -110,14 +114,16 @@ class Options:
     log_level: str = ""
     log_format: str = ""
 
-    def log(self) -> None:
+    def configure_logging(self) -> None:
         """Set up the log with these options."""
         level = self.log_level or ("debug" if self.verbose else "")
         form = self.log_format or ("json" if self.as_json else "")
         logs.configure(level=level, form=form)
 
+    log = configure_logging  # released name
+
     @property
-    def is_watched(self) -> bool:
+    def shows_live_progress(self) -> bool:
         """Whether stderr is a terminal, and no option asks for the log there.
 
         A container with ``tty: true`` has a terminal too, but of no size while nobody is attached.
@@ -127,6 +133,8 @@ class Options:
         with suppress(OSError):
             return os.get_terminal_size(sys.stderr.fileno()).columns > 0
         return False
+
+    is_watched = shows_live_progress  # released name
 
     def screen(self, *, first: str = "", only: str = "", table: bool = True) -> Screen:
         """Return a screen that follows the command's cycles, and shows them on a terminal.
@@ -139,11 +147,11 @@ class Options:
             table: Whether the command prints a table of all secrets when it finishes.
         """
         from bridge.cli.screen import Screen
-        from bridge.report.log.brief_lines import brief
+        from bridge.report.log.brief_lines import brief_formatter
 
-        screen = Screen(live=self.is_watched, first=first, only=only)
+        screen = Screen(live=self.shows_live_progress, first=first, only=only)
         if screen.live:
-            write = brief(screen.kinds, table=table, configured=screen.configured)
+            write = brief_formatter(screen.kinds, table=table, configured=screen.configured)
             logs.configure_brief(screen, write)
         return screen
 
@@ -163,9 +171,11 @@ class Options:
         return name or self.load().desired.instance
 
     @property
-    def expects_a_file(self) -> bool:
+    def has_config_file(self) -> bool:
         """Whether a configuration file was named, or exists at the default path."""
         return self.config != DEFAULT_CONFIG or os.path.lexists(DEFAULT_CONFIG)
+
+    expects_a_file = has_config_file  # released name
 
     def load(
         self,
@@ -187,13 +197,13 @@ class Options:
         from bridge.runtime.processes import this_host
 
         if swarm_only:
-            file = self.config if self.expects_a_file else None
+            file = self.config if self.has_config_file else None
             configuration = load_without_vault(file, os.environ)
         else:
             configuration = load(self.config, os.environ)
         desired = replace(configuration.desired, apply_fields=apply_fields)
         configuration = replace(configuration, desired=desired)
-        logs.identify(desired.instance, this_host())
+        logs.bind_identity(desired.instance, this_host())
         warnings = configuration.warnings if warn else ()
         if log_ignored:
             warnings += configuration.ignored_variables
@@ -210,7 +220,7 @@ def _store_option(context: click.Context, option: click.Parameter, value: object
         context.obj = replace(context.obj or Options(), **{name: value})
 
 
-COMMON: tuple[click.Option, ...] = (
+COMMON_OPTIONS: tuple[click.Option, ...] = (
     click.Option(
         ["-c", "--config"],
         metavar="FILE",
@@ -273,9 +283,11 @@ class OptionalValue(click.Option):
         super().__init__(*args, **kwargs)
         self._alone = alone
 
-    def completed(self, argument: str) -> str:
+    def with_default_value(self, argument: str) -> str:
         """Append the default value to an argument that is this option without a value."""
         return f"{argument}={self._alone}" if argument in self.opts else argument
+
+    completed = with_default_value  # released name
 
 
 class Duration(click.Option):
@@ -283,7 +295,7 @@ class Duration(click.Option):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         kwargs["show_default"] = "default" in kwargs
-        super().__init__(*args, metavar="DURATION", callback=seconds, **kwargs)
+        super().__init__(*args, metavar="DURATION", callback=parse_duration_option, **kwargs)
 
 
 def has_default_timeout() -> bool:
@@ -308,12 +320,12 @@ class _Command(click.Command):
 
     def __init__(self, *args: Any, more: tuple[click.Option, ...] = (), **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.params += (*more, *COMMON)
+        self.params += (*more, *COMMON_OPTIONS)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         for option in self.params:
             if isinstance(option, OptionalValue):
-                args = [option.completed(argument) for argument in args]
+                args = [option.with_default_value(argument) for argument in args]
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -321,8 +333,10 @@ class _Command(click.Command):
         if name not in _PORTABLE and not is_linux():
             raise NeedsLinux(f"`{name}` needs Linux", hint="run it on a swarm manager")
         options: Options = ctx.obj
-        options.log()
-        ctx.obj = replace(options, config=prepared(options.config, str(self.name), ctx.params))
+        options.configure_logging()
+        ctx.obj = replace(
+            options, config=prepare_launched_command(options.config, str(self.name), ctx.params)
+        )
         return super().invoke(ctx)
 
     def _names(self, ctx: click.Context) -> list[str]:
@@ -344,8 +358,8 @@ class _Command(click.Command):
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the command's own options first, and the common ones below them."""
         options = (p for p in self.get_params(ctx) if isinstance(p, click.Option))
-        own = [option for option in options if option not in COMMON]
-        for title, part in (("Options", own), ("Options of every command", COMMON)):
+        own = [option for option in options if option not in COMMON_OPTIONS]
+        for title, part in (("Options", own), ("Options of every command", COMMON_OPTIONS)):
             with formatter.section(title):
                 records = (option.get_help_record(ctx) for option in part)
                 formatter.write_dl([record for record in records if record])
@@ -362,8 +376,8 @@ def open_loop(
     vault: Vault | None = None,
     heartbeat: Heartbeat | None = None,
     publish: Callable[[CycleReport], object] | None = None,
-    unwritten: Unwritten | None = None,
-    knowledge: Knowledge | None = None,
+    unwritten: PendingEvidence | None = None,
+    knowledge: LastSwarmRead | None = None,
     *,
     rechecks: Rechecks | None = None,
 ) -> Iterator[Loop]:
@@ -407,7 +421,7 @@ def open_loop(
 
 
 @contextmanager
-def reading(file: str | Path) -> Iterator[None]:
+def unreadable_as_usage_error(file: str | Path) -> Iterator[None]:
     """Turn an ``OSError`` in the block into a usage error that names the unreadable file."""
     try:
         yield
@@ -426,3 +440,10 @@ def console(*, stderr: bool = False) -> Console:
 def print_json(document: dict[str, Any]) -> None:
     """Print a JSON document to stdout."""
     click.echo(encode.json_text(document, 2))
+
+
+# Former names, which are released.
+seconds = parse_duration_option
+moment = parse_time_option
+version_or_name = parse_version_or_name
+reading = unreadable_as_usage_error

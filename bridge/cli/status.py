@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.completion import configured
+from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import say
-from bridge.cli.plan import asking
+from bridge.cli.plan import vault_source_reader
 from bridge.cli.shared import Options, command, console, open_loop, print_json
-from bridge.errors import NO_ANSWER, Exit
+from bridge.errors import ELECTION_ERRORS, Exit
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from bridge.config import Configuration
     from bridge.model.configuration.desired import Desired
     from bridge.model.cycle.conditions import Condition
-    from bridge.model.cycle.leadership import Holder
+    from bridge.model.cycle.leadership import LeaderLeaseHolder
     from bridge.model.cycle.plan import Plan
     from bridge.model.cycle.snapshot import Snapshot
     from bridge.model.swarm.view import SwarmView
@@ -39,7 +39,7 @@ Terminals such as tmux would copy a screen that is erased at once to the scroll-
 
 
 @command
-@click.argument("name", metavar="[NAME]", default="", shell_complete=configured)
+@click.argument("name", metavar="[NAME]", default="", shell_complete=complete_configured_names)
 @click.option("--vault", "ask_vault", is_flag=True, help="Query Vault, even if a bridge leads.")
 @click.option(
     "--wide",
@@ -93,13 +93,13 @@ def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
 
     The terminal needs no restoring, however the command exits.
     """
-    from bridge.report.terminal.rows import top_of
+    from bridge.report.terminal.rows import first_lines_that_fit
 
     has_printed = scrolled = False
     while True:
         try:
             observation, out = _observe(options.load(), only_swarm=True), console()
-        except NO_ANSWER as error:
+        except ELECTION_ERRORS as error:
             if not has_printed:
                 raise
             say(f"Error: {error}", err=True)  # the next table replaces it
@@ -115,7 +115,8 @@ def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
             # Scroll the earlier content up once, so that it stays in the scroll-back.
             scroll = "" if scrolled else "\n" * (height - 1)
             scrolled = True
-            top = top_of(captured.get(), width, height - 1)  # the cursor has the last row
+            # the cursor has the last row
+            top = first_lines_that_fit(captured.get(), width, height - 1)
             click.echo(f"{scroll}{_CLEAR}{top}", nl=False)
         time.sleep(REFRESH)
 
@@ -126,19 +127,19 @@ class _Observation:
 
     desired: Desired
     view: SwarmView
-    holder: Holder | None
+    holder: LeaderLeaseHolder | None
     shown: _StatusResult
     now: float
     requests: RequestsStatus | None
 
-    def one(self, name: str) -> Condition:
+    def condition_of(self, name: str) -> Condition:
         """Return the condition of one secret. Raises ``click.UsageError`` if there is none."""
-        from bridge.model.text.suggestions import nearest
+        from bridge.model.text.suggestions import closest_name
 
         conditions = {condition.name: condition for condition in self.shown.plan.conditions}
         if name in conditions:
             return conditions[name]
-        suggestion = nearest(name, conditions)
+        suggestion = closest_name(name, conditions)
         hint = (
             f"did you mean {suggestion}?" if suggestion else "`vault-bridge status` lists them all"
         )
@@ -148,41 +149,46 @@ class _Observation:
 def _observe(
     configuration: Configuration, *, ask_vault: bool = False, only_swarm: bool = False
 ) -> _Observation:
-    from bridge.decide.commands.awaited import obstacle
-    from bridge.decide.status.unchecked import as_leader_reports
-    from bridge.leader.lease import holder_of
-    from bridge.observe.swarm.read import look_at_swarm
-    from bridge.operate.daemon_client import PATIENCE
-    from bridge.report.status.pending import with_who_begins
+    from bridge.decide.commands.pending_work import why_request_waits
+    from bridge.decide.status.unchecked import with_leaders_precheck_state
+    from bridge.leader.lease import read_lease_holder
+    from bridge.observe.swarm.read import read_swarm_view
+    from bridge.operate.daemon_client import VAULT_TIME_BUDGET
+    from bridge.report.status.pending import with_unstarted_changes
     from bridge.report.vault_status.requests import requests_status
     from bridge.servers.swarm import Swarm
 
     desired, now = configuration.desired, time.time()
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        holder = holder_of(swarm, desired.instance)
-        leading = holder if holder and holder.leads(now) and holder.goes_by(desired) else None
-        slow = len(desired.sources) > PATIENCE * configuration.settings.vault.max_rps or only_swarm
-        view = look_at_swarm(swarm, desired.instance, now, rollout=desired.rollout)
+        holder = read_lease_holder(swarm, desired.instance)
+        leading = (
+            holder if holder and holder.leads(now) and holder.has_configuration(desired) else None
+        )
+        slow = (
+            len(desired.sources) > VAULT_TIME_BUDGET * configuration.settings.vault.max_rps
+            or only_swarm
+        )
+        view = read_swarm_view(swarm, desired.instance, now, rollout=desired.rollout)
         inferred = _plan_without_vault(view, desired, leading, now) if leading or slow else None
     result = _status_result(configuration, inferred, ask_vault=ask_vault, slow=slow)
     leader = holder.host if holder and holder.leads(now) else ""
-    if leader and not ask_vault and _leader_knows_better(holder, result.unreachable):
+    if leader and not ask_vault and _prefers_leader_view(holder, result.unreachable):
         plan = inferred or _plan_without_vault(view, desired, holder, now)
         result = _StatusResult(plan, unreachable=result.unreachable)
     vault_problems = leading.seen if leading else {}
     obstacles = {
-        name: obstacle(
+        name: why_request_waits(
             name,
             request,
-            view.mirrors_of(desired.instance, name),
+            view.versions_of(desired.instance, name),
             view,
             vault_problems,
             result.plan,
         )
         for name, request in view.wishes.items()
     }
-    plan = with_who_begins(result.plan, view.wishes, leader, obstacles)
-    plan = as_leader_reports(plan, holder, desired, view, now)
+    plan = with_unstarted_changes(result.plan, view.wishes, leader, obstacles)
+    plan = with_leaders_precheck_state(plan, holder, desired, view, now)
     result = replace(result, plan=plan)
     requests = requests_status(view, configured=configuration.settings.vault.requests is not None)
     return _Observation(
@@ -190,13 +196,13 @@ def _observe(
     )
 
 
-def _leader_knows_better(leader: Holder | None, vault_error: str) -> bool:
+def _prefers_leader_view(leader: LeaderLeaseHolder | None, vault_error: str) -> bool:
     """Return whether the leader's view replaces that of a command that Vault did not serve."""
-    from bridge.model.vault.view import EVERYTHING
+    from bridge.model.vault.view import ALL_SECRETS
 
     if "Vault is sealed" in vault_error:
         # That is Vault's own answer, and the leader may not have had it yet.
-        return leader is not None and EVERYTHING in leader.seen
+        return leader is not None and ALL_SECRETS in leader.seen
     return bool(vault_error)  # only this command may be cut off
 
 
@@ -206,26 +212,32 @@ def _exit_code(observation: _Observation, name: str) -> Exit:
     plan = observation.shown.plan
     if name:
         holds = tuple(hold for hold in plan.holds if hold.secret in ("", name))
-        plan = replace(plan, holds=holds, conditions=(observation.one(name),))
+        plan = replace(plan, holds=holds, conditions=(observation.condition_of(name),))
     return exit_code(plan)
 
 
 def _print_json(observation: _Observation, name: str) -> None:
     from bridge.report.instance_holds import instance_holds_json
     from bridge.report.status.aliases import with_aliases
-    from bridge.report.status.one_secret import one_json
-    from bridge.report.status.origin import credential_json, leader_json, view_json
+    from bridge.report.status.one_secret import secret_details_json
+    from bridge.report.status.origin import credential_json, leader_json, vault_data_origin_json
     from bridge.report.status.table import status_json
 
     result = observation.shown
-    bridge = {"leader": leader_json(observation.holder), "credential": credential_json(result.ends)}
-    vault = {"vault_asked": result.asked, "vault": view_json(result.told, asked=result.asked)}
+    bridge = {
+        "leader": leader_json(observation.holder),
+        "credential": credential_json(result.credential_expiry),
+    }
+    vault = {
+        "vault_asked": result.queried_vault,
+        "vault": vault_data_origin_json(result.snapshot, asked=result.queried_vault),
+    }
     if result.unreachable:
         vault["vault_error"] = result.unreachable
-    conditions = (observation.one(name),) if name else result.plan.conditions
+    conditions = (observation.condition_of(name),) if name else result.plan.conditions
     secrets = with_aliases(status_json(conditions), observation.view, observation.desired.instance)
     if name:
-        secrets["secrets"][0] |= one_json(
+        secrets["secrets"][0] |= secret_details_json(
             conditions[0], observation.view, observation.desired.instance
         )
     requests = {"requests": asdict(observation.requests) if observation.requests else None}
@@ -235,27 +247,27 @@ def _print_json(observation: _Observation, name: str) -> None:
 def _print_text(
     observation: _Observation, name: str, out: Console, *, wide: bool, whole: bool
 ) -> None:
-    from bridge.decide.inputs.inferred import with_mirrored
-    from bridge.report.status.guesses import guess_lines
-    from bridge.report.status.one_secret import print_one
+    from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
+    from bridge.report.status.guesses import guessed_worker_warnings
+    from bridge.report.status.one_secret import print_secret_details
     from bridge.report.status.origin import (
         has_leases,
-        print_credential,
+        print_credential_expiry,
         print_leader,
+        print_snapshot_age,
         print_unreachable,
-        print_view,
     )
     from bridge.report.status.requests import request_lines
     from bridge.report.status.table import print_status
-    from bridge.report.terminal.rows import print_words
+    from bridge.report.terminal.rows import print_wrapped
 
     result, now = observation.shown, observation.now
-    conditions = (observation.one(name),) if name else result.plan.conditions
+    conditions = (observation.condition_of(name),) if name else result.plan.conditions
     if name:
-        desired = with_mirrored(observation.desired, observation.view)
+        desired = with_mirrored_tree_secrets(observation.desired, observation.view)
         sources = {secret.name: str(secret.source) for secret in desired.secrets}
         source, instance = sources.get(name, ""), observation.desired.instance
-        print_one(
+        print_secret_details(
             conditions[0],
             observation.view,
             instance,
@@ -266,16 +278,16 @@ def _print_text(
         )
     else:
         print_status(conditions, out, now, holds=result.plan.holds, wide=wide, whole=whole)
-    for line in guess_lines(conditions, observation.desired, observation.view):
-        print_words(line, out)
+    for line in guessed_worker_warnings(conditions, observation.desired, observation.view):
+        print_wrapped(line, out)
     for line in request_lines(observation.requests, name, now):
-        print_words(line, out)
-    queried = result.asked or result.told is not None
+        print_wrapped(line, out)
+    queried = result.queried_vault or result.snapshot is not None
     print_leader(observation.holder, out, now, leased=has_leases(conditions), asked=queried)
-    if result.unreachable and not result.asked:
+    if result.unreachable and not result.queried_vault:
         print_unreachable(result.unreachable, out)
-    print_view(result.told, out, now, command="status")
-    print_credential(result.ends, out, now)
+    print_snapshot_age(result.snapshot, out, now, command="status")
+    print_credential_expiry(result.credential_expiry, out, now)
 
 
 @dataclass(frozen=True, slots=True)
@@ -283,16 +295,17 @@ class _StatusResult:
     """The plan that ``status`` shows, and the origin of its Vault data.
 
     Attributes:
-        told: The local bridge's snapshot of Vault, if that was used.
-        asked: Whether Vault was queried.
-        ends: When the bridge's own Vault credential expires, if Vault was queried and reports it.
+        snapshot: The local bridge's snapshot of Vault, if that was used.
+        queried_vault: Whether Vault was queried.
+        credential_expiry: When the bridge's own Vault credential expires, if Vault was queried and
+            reports it.
         unreachable: The error if this command could not reach Vault; else empty.
     """
 
     plan: Plan
-    told: Snapshot | None = None
-    asked: bool = False
-    ends: float | None = None
+    snapshot: Snapshot | None = None
+    queried_vault: bool = False
+    credential_expiry: float | None = None
     unreachable: str = ""
 
 
@@ -308,7 +321,7 @@ def _status_result(
         slow: Whether querying Vault takes too long to do without ``ask_vault``.
     """
     from bridge.model.reasons import Reason
-    from bridge.operate.daemon_client import plan_beside
+    from bridge.operate.daemon_client import plan_from_local_snapshot
 
     if ask_vault:
         return _plan_with_vault(configuration, None)
@@ -320,7 +333,9 @@ def _status_result(
     lags = configuration.settings.poll_interval is None and not slow
     if inferred and not (leases or lags):
         return _StatusResult(inferred)
-    if local_plan := plan_beside(configuration, asking(configuration), fresh=lags):
+    if local_plan := plan_from_local_snapshot(
+        configuration, vault_source_reader(configuration), fresh=lags
+    ):
         return _StatusResult(*local_plan[1:])
     if inferred and (slow or not leases):
         return _StatusResult(inferred)
@@ -328,7 +343,7 @@ def _status_result(
 
 
 def _plan_without_vault(
-    view: SwarmView, desired: Desired, leading: Holder | None, now: float
+    view: SwarmView, desired: Desired, leading: LeaderLeaseHolder | None, now: float
 ) -> Plan:
     """Plan with the swarm alone. The swarm does not show expiry times, so leases are left out.
 
@@ -337,11 +352,11 @@ def _plan_without_vault(
             reports are included.
     """
     from bridge.decide.cycle import decide
-    from bridge.decide.inputs.inferred import infer_vault
+    from bridge.decide.inputs.inferred import infer_vault_view
     from bridge.model.cycle.memory import Memory
     from bridge.model.cycle.world import World
 
-    vault = infer_vault(desired, view, now, leading.seen if leading else None)
+    vault = infer_vault_view(desired, view, now, leading.seen if leading else None)
     planned = decide(desired, World(vault, view), Memory(), now)
     conditions = tuple(replace(condition, leases=()) for condition in planned.conditions)
     return replace(planned, conditions=conditions)
@@ -356,9 +371,12 @@ def _plan_with_vault(configuration: Configuration, fallback: Plan | None) -> _St
     """
     with open_loop(configuration) as loop:
         world, planned = loop.plan()
-        credential_expiry = loop.credential_end()
+        credential_expiry = loop.credential_expiry()
     if fallback is not None and world.vault.login_refused:
-        return _StatusResult(fallback, ends=credential_expiry)
+        return _StatusResult(fallback, credential_expiry=credential_expiry)
     return _StatusResult(
-        planned, asked=True, ends=credential_expiry, unreachable=world.vault.unreachable
+        planned,
+        queried_vault=True,
+        credential_expiry=credential_expiry,
+        unreachable=world.vault.unreachable_message,
     )

@@ -12,20 +12,20 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.completion import configured
+from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import say
 from bridge.cli.shared import STDIO, Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
 
 if TYPE_CHECKING:
-    from bridge.decide.commands.selection import Selection
+    from bridge.decide.commands.selection import SecretSelection
     from bridge.model.cycle.plan import Plan
     from bridge.model.cycle.plan_file import PlanFile
 
 
 @command
-@click.argument("names", metavar="[NAME]...", nargs=-1, shell_complete=configured)
+@click.argument("names", metavar="[NAME]...", nargs=-1, shell_complete=complete_configured_names)
 @click.option(
     "--timeout",
     cls=Duration,
@@ -62,14 +62,14 @@ def sync(
     With names, it waits for those secrets alone, and only they and the holds of the whole instance
     decide the exit code. If it leads, it still finishes the rollouts of the others.
     """
-    with _importing():
+    with _gc_paused_for_imports():
         import bridge.loop.controller  # noqa: F401 - for `open_loop`
-        from bridge.decide.commands.selection import Selection
-        from bridge.model.cycle.leadership import TTL
-        from bridge.publish import Publishing
-        from bridge.publish.vault_status import VaultStatus
+        from bridge.decide.commands.selection import SecretSelection
+        from bridge.model.cycle.leadership import LEADER_LEASE_TTL
+        from bridge.publish import SinkDispatcher
+        from bridge.publish.vault_status import VaultStatusSink
         from bridge.report.status.exits import sync_exit_code
-        from bridge.report.terminal.progress import left_over
+        from bridge.report.terminal.progress import unfinished_work_message
         from bridge.servers.vault import Vault
 
     if file and apply_fields:
@@ -81,8 +81,8 @@ def sync(
     screen = options.screen(first="Reading Vault and the swarm")
     configuration = options.load(warn=True)
     vault, log = Vault(configuration.settings.vault), logs.logger()
-    status = VaultStatus(lambda: vault, log)
-    publishing = Publishing([screen, status], log)  # a terminal's error stops no rotation
+    status = VaultStatusSink(lambda: vault, log)
+    publishing = SinkDispatcher([screen, status], log)  # a terminal's error stops no rotation
     publishing.configure(configuration)
     plan, finished = None, False
     with (
@@ -91,30 +91,32 @@ def sync(
         open_loop(configuration, vault) as loop,
         suppress(Cancelled),
     ):
-        screen.is_ending = lambda: loop.ended
+        screen.is_stopping = lambda: loop.is_stopped
         plan, finished = loop.sync(
             timeout, publishing.publish, apply_fields=apply_fields, reviewed=reviewed, names=names
         )
         if finished:
-            status.close(patience=TTL)  # no later cycle would write the status
+            status.close(patience=LEADER_LEASE_TTL)  # no later cycle would write the status
     is_answered = finished
     if plan and names:
-        plan = _part_for(Selection(configuration.desired, names), plan)
+        plan = _selected_part_of_plan(SecretSelection(configuration.desired, names), plan)
         # Another secret's slow rollout does not fail this one's pipeline.
-        is_answered = finished or (plan.finished and not loop.ended)
+        is_answered = finished or (plan.finished and not loop.is_stopped)
     _print_result(options, plan, finished=is_answered, leader=loop.leader)
     if not finished:
-        message = _why_unfinished(is_interrupted=loop.ended, is_answered=is_answered)
-        screen.conclude(left_over(screen.seen, message, planned=reviewed is not None))
+        message = _why_unfinished(is_interrupted=loop.is_stopped, is_answered=is_answered)
+        screen.print_closing_message(
+            unfinished_work_message(screen.progress, message, planned=reviewed is not None)
+        )
     code = sync_exit_code(plan) if plan else Exit.HELD
     sys.exit(code if is_answered else max(code, Exit.HELD))
 
 
-def _part_for(selection: Selection, plan: Plan) -> Plan:
+def _selected_part_of_plan(selection: SecretSelection, plan: Plan) -> Plan:
     """Return the selected part of a plan, after a note on each name that it leaves out."""
-    for name in selection.without_condition(plan):
+    for name in selection.unreported_names(plan):
         say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
-    return selection.part_of(plan, time.time())
+    return selection.filter_plan(plan, time.time())
 
 
 def _print_result(options: Options, plan: Plan | None, *, finished: bool, leader: str) -> None:
@@ -139,7 +141,7 @@ def _why_unfinished(*, is_interrupted: bool, is_answered: bool) -> str:
 
 
 @contextmanager
-def _importing() -> Iterator[None]:
+def _gc_paused_for_imports() -> Iterator[None]:
     """Spare the garbage collector the search through modules, which live until the exit."""
     gc.disable()
     try:

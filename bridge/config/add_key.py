@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from bridge.config.yaml_file import read_any
+from bridge.config.yaml_file import parse_yaml_text
 from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigError
 
@@ -26,8 +26,8 @@ def with_key(text: str, parent: Key, name: str, value: str) -> str | None:
         line_end = "\r\n" if "\r\n" in text else "\n"
         separator = ", " if node.flow_style else line_end + " " * first_key.column
         edited = f"{text[: first_key.index]}{name}: {value}{separator}{text[first_key.index :]}"
-        before = read_any("", text)
-        after = read_any("", edited)
+        before = parse_yaml_text("", text)
+        after = parse_yaml_text("", edited)
     except (LookupError, yaml.YAMLError, ConfigError):
         return None
     # Through an anchor, the key would reach other mappings too.

@@ -13,7 +13,7 @@ from bridge.config.secrets import Lease
 from bridge.keys.base import Model
 from bridge.keys.values import Digits, Mode
 from bridge.sources import kinds
-from bridge.sources.validation import mapping
+from bridge.sources.validation import as_mapping
 
 
 class DefaultFile(Model):
@@ -39,7 +39,7 @@ class Defaults(Model):
     """`alias` of all secrets and trees."""
 
 
-def fill_in(data: dict[str, Any]) -> None:
+def apply_defaults(data: dict[str, Any]) -> None:
     """Apply ``defaults`` in place, and treat sections without content as absent or empty.
 
     Invalid defaults are not applied, so that the error is reported once and not at each secret.
@@ -51,7 +51,7 @@ def fill_in(data: dict[str, Any]) -> None:
     except ValidationError:
         return
     file, lease = defaults.get("service") or {}, defaults.get("lease") or {}
-    for secret in mapping(data.get("secrets")).values():
+    for secret in as_mapping(data.get("secrets")).values():
         if not isinstance(secret, dict):
             continue
         if file and isinstance(secret.get("services"), dict):
@@ -75,10 +75,14 @@ def _drop_empty_sections(data: dict[str, Any]) -> None:
     """Treat a section without content, such as a bare ``poll:``, as absent, as Compose does."""
     for key in [key for key, value in data.items() if value is None]:
         del data[key]
-    for secret in mapping(data.get("secrets")).values():
-        services = mapping(secret).get("services")
+    for secret in as_mapping(data.get("secrets")).values():
+        services = as_mapping(secret).get("services")
         if isinstance(services, dict):
             services.update({name: {} for name, file in services.items() if file is None})
             for files in services.values():
                 if isinstance(files, list):
                     files[:] = [{} if file is None else file for file in files]
+
+
+# Former names, which are released.
+fill_in = apply_defaults

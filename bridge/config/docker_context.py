@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from pathlib import Path
 
-from bridge.errors import ConfigError, Problem
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.runtime.text_files import read_text
 
 _TLS_FILES = {"ca_file": "ca.pem", "cert_file": "cert.pem", "key_file": "key.pem"}
@@ -68,4 +68,4 @@ def _engine_keys(host: str, certificates: Path | None) -> dict[str, str]:
 
 def _context_error(origin: str, problem: str) -> ConfigError:
     message = f"{problem}; see `docker context ls`, or set `docker.host`"
-    return ConfigError((Problem(origin, 0, "docker.host", message),))
+    return ConfigError((ConfigProblem(origin, 0, "docker.host", message),))

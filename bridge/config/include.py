@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from bridge.config.yaml_file import Source, read
+from bridge.config.yaml_file import YamlDocument, read
 from bridge.config.yaml_parser import MAX_VALUES, Key
-from bridge.errors import ConfigError, Problem
+from bridge.errors import ConfigError, ConfigProblem
 
 _INCLUDABLE_KEYS = ("secrets", "trees")
 
@@ -25,7 +25,7 @@ _JOIN = (
 )
 
 
-def read_whole(file: str) -> Source:
+def read_with_includes(file: str) -> YamlDocument:
     """Read a configuration and its included files. Errors quote none of their contents.
 
     Raises:
@@ -63,7 +63,7 @@ def _matching_files(folder: Path, pattern: str) -> Iterator[Path]:
             yield folder / name
 
 
-def _include_file(main: Source, file: str) -> None:
+def _include_file(main: YamlDocument, file: str) -> None:
     try:
         included = read(file)
     except ConfigError as error:
@@ -72,7 +72,7 @@ def _include_file(main: Source, file: str) -> None:
     main.values += included.values
     if main.values > MAX_VALUES:
         message = f"with this file the configuration exceeds the limit of {MAX_VALUES:,} values"
-        raise ConfigError((Problem(file, 0, "", message),))
+        raise ConfigError((ConfigProblem(file, 0, "", message),))
     _drop_extensions(included.data)
     main.problems += included.problems
     for key, value in included.data.items():
@@ -88,7 +88,7 @@ def _include_file(main: Source, file: str) -> None:
             main.problems.append(included.problem((key,), f"{expected} is needed"))
 
 
-def _add_secrets(main: Source, included: Source, secrets: dict[str, Any]) -> None:
+def _add_secrets(main: YamlDocument, included: YamlDocument, secrets: dict[str, Any]) -> None:
     if main.data.get("secrets") is None:
         main.data["secrets"] = {}
     merged = main.data["secrets"]
@@ -105,7 +105,7 @@ def _add_secrets(main: Source, included: Source, secrets: dict[str, Any]) -> Non
         main.elsewhere[key] = included, key
 
 
-def _add_trees(main: Source, included: Source, trees: list[Any]) -> None:
+def _add_trees(main: YamlDocument, included: YamlDocument, trees: list[Any]) -> None:
     if main.data.get("trees") is None:
         main.data["trees"] = []
         main.elsewhere["trees",] = included, ("trees",)
@@ -121,3 +121,7 @@ def _drop_extensions(data: dict[str, Any]) -> None:
     """Remove top-level ``x-...`` keys, which as in Compose only hold YAML anchors."""
     for key in [key for key in data if key.startswith("x-")]:
         del data[key]
+
+
+# Former names, which are released.
+read_whole = read_with_includes

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.config.yaml_file import Source
+from bridge.config.yaml_file import YamlDocument
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import StatusSettings, VaultSettings
 from bridge.sources.kv.source import KvPath, KvPrefix
-from bridge.sources.validation import mapping
+from bridge.sources.validation import as_mapping
 
 DEFAULT_MOUNT = StatusSettings().mount
 """The mount of a development server. In a company's Vault it often belongs to another team."""
@@ -29,7 +29,9 @@ def _mounts_of_sources(desired: Desired) -> set[str]:
     return {source.mount for source in desired.sources if isinstance(source, KvPath | KvPrefix)}
 
 
-def default_mount_warnings(source: Source, desired: Desired, vault: VaultSettings) -> Iterator[str]:
+def default_mount_warnings(
+    source: YamlDocument, desired: Desired, vault: VaultSettings
+) -> Iterator[str]:
     """Yield a warning for each key that takes ``secret`` by default, if only others are named."""
     named = _mounts_of_sources(desired)
     if vault.trigger:
@@ -38,7 +40,7 @@ def default_mount_warnings(source: Source, desired: Desired, vault: VaultSetting
     for key, folder in (("status", vault.status), ("requests", vault.requests)):
         if folder is None:
             continue
-        if "mount" in mapping(mapping(source.data.get("vault")).get(key)):
+        if "mount" in as_mapping(as_mapping(source.data.get("vault")).get(key)):
             named.add(folder.mount)
         else:
             defaulted.append(key)

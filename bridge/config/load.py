@@ -13,12 +13,12 @@ from typing import Any
 from pydantic import ValidationError
 
 from bridge.config import schema
-from bridge.config.defaults import fill_in
+from bridge.config.defaults import apply_defaults
 from bridge.config.docker_context import current_engine
-from bridge.config.include import read_whole
+from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import default_mount_warnings
-from bridge.config.rules import contradictions, doubts, lacking_field
-from bridge.config.schema import own_paths
+from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
+from bridge.config.schema import reserved_path_excludes
 from bridge.config.secrets import (
     Discovery,
     File,
@@ -26,14 +26,14 @@ from bridge.config.secrets import (
     Order,
     Secret,
     Tree,
-    origin_of,
     precheck_of,
     probes_of,
+    source_section_of,
 )
 from bridge.config.service_rules import service_rules
-from bridge.config.validation_errors import translated
-from bridge.config.yaml_file import Source
-from bridge.errors import ConfigError, Problem
+from bridge.config.validation_errors import problems_from_pydantic
+from bridge.config.yaml_file import YamlDocument
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.locations import in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
 from bridge.keys.vault_variables import vault_from_environment as vault_from_environment  # noqa: PLC0414 - released here
@@ -74,7 +74,7 @@ from bridge.model.configuration.window import Window
 from bridge.model.versions.names import name_of_file
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
-from bridge.sources.validation import mapping
+from bridge.sources.validation import as_mapping
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +93,7 @@ class Configuration:
 
 
 @dataclass(frozen=True, slots=True)
-class SwarmPart:
+class SwarmOnlyConfig:
     """The instance name and the engine: the minimum that an operator's command needs."""
 
     instance: str
@@ -111,18 +111,20 @@ def load(file: str, environ: Mapping[str, str]) -> Configuration:
     Raises:
         ConfigError: The configuration is invalid. Every error is listed, and none quotes a value.
     """
-    return configuration_of(read_whole(file), environ)
+    return configuration_of(read_with_includes(file), environ)
 
 
-def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuration:
+def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Configuration:
     """Validate and convert a file that was already read; otherwise like ``load``."""
     folder = Path(source.file).absolute().parent
-    fill_in(source.data)
-    answered = {key for key, value in mapping(source.data.get("vault")).items() if value}
+    apply_defaults(source.data)
+    answered = {key for key, value in as_mapping(source.data.get("vault")).items() if value}
     # The bridge has a login of its own, so nobody expects it to take the operator's token.
-    ignored = tuple(variables_of(source.data, environ).ignored({*answered, TOKEN}))
-    from_environment = fill_from(source.data, environ)
-    problems = [*source.problems, *contradictions(source)]
+    ignored = tuple(
+        variables_of(source.data, environ).ignored_variable_warnings({*answered, TOKEN})
+    )
+    from_environment = fill_from_environment(source.data, environ)
+    problems = [*source.problems, *cross_key_errors(source)]
     model = schema.document_model(kinds.KINDS)
     document: schema.Document | None = None
     secrets: list[DesiredSecret] = []
@@ -130,21 +132,23 @@ def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuratio
         try:
             document = model.model_validate(batch)
         except ValidationError as error:
-            problems += translated(source, error)
+            problems += problems_from_pydantic(source, error)
         if document and not problems:
             secrets += (_secret(*named, document, folder) for named in document.secrets.items())
     if problems:
-        raise ConfigError(tuple({_blame_variable(p, from_environment) for p in problems})) from None
+        raise ConfigError(
+            tuple({_attribute_to_variable(p, from_environment) for p in problems})
+        ) from None
     assert document is not None  # noqa: S101 - without a document there are problems
     settings = _settings(document, folder)
     rules = service_rules(source.data, document.rollout.services)
     desired = _desired(document, tuple(secrets), probes_of(document.verify, folder), rules)
-    warnings = doubts(source, document.vault.address)
+    warnings = config_warnings(source, document.vault.address)
     warnings += tuple(default_mount_warnings(source, desired, settings.vault))
     return Configuration(desired, settings, warnings, ignored)
 
 
-def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> SwarmPart:
+def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> SwarmOnlyConfig:
     """Read the instance name and the engine from a file that has errors elsewhere.
 
     An incident must not wait for a half-edited file. An unknown top-level key may be a misspelling
@@ -161,12 +165,12 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
         re.split(r"[.\[]", problem.key)[0] not in other_sections for problem in mistakes.problems
     ):
         raise mistakes
-    data = read_whole(file).data
-    fill_from(data, environ)
+    data = read_with_includes(file).data
+    fill_from_environment(data, environ)
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
     docker = schema.Docker.model_validate(data.get("docker") or {})
     resolve_path = partial(in_folder, Path(file).absolute().parent)
-    return SwarmPart(str(instance), _docker(docker, resolve_path))
+    return SwarmOnlyConfig(str(instance), _docker(docker, resolve_path))
 
 
 _BATCH_SIZE = 200
@@ -187,14 +191,14 @@ def _batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]:
         yield data | {"secrets": {name: secrets[name] for name in batch}}
 
 
-def fill_from(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
+def fill_from_environment(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
     """Fill absent keys from the environment; return the variable behind each dotted key."""
     return _fill_vault(data, variables_of(data, environ)) | _fill_engine(data, environ)
 
 
 def variables_of(data: dict[str, Any], environ: Mapping[str, str]) -> VaultVariables:
     """Return the variables that count for a configuration's absent keys below ``vault``."""
-    has_address = mapping(data.get("vault")).get("address") is not None
+    has_address = as_mapping(data.get("vault")).get("address") is not None
     return VaultVariables.of_bridge(environ, has_address=has_address)
 
 
@@ -221,9 +225,11 @@ def _fill_engine(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, 
     return {f"docker.{key}": origin for key in keys}
 
 
-def _blame_variable(problem: Problem, from_environment: Mapping[str, str]) -> Problem:
+def _attribute_to_variable(
+    problem: ConfigProblem, from_environment: Mapping[str, str]
+) -> ConfigProblem:
     variable = from_environment.get(problem.key)
-    return Problem(variable, 0, problem.key, problem.message) if variable else problem
+    return ConfigProblem(variable, 0, problem.key, problem.message) if variable else problem
 
 
 def _desired(
@@ -276,7 +282,7 @@ _NO_LEASE = LeaseRules()
 
 def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) -> DesiredSecret:
     namespace = document.vault.namespace or ""
-    kind, section = origin_of(secret, kinds.KINDS)
+    kind, section = source_section_of(secret, kinds.KINDS)
     resolve_path, parts = partial(in_folder, folder), kind.parts(section, namespace)
     content = _content(secret, secret, password_file=resolve_path(secret.password_file), **parts)
     if secret.files:
@@ -305,7 +311,7 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         adopt_names=tuple(secret.adopt_names),
         file_stack_keys=tuple(_file_stack_keys(secret)),
         file_adopt_names=tuple(_file_adopt_names(secret)),
-        mistake=lacking_field(kind, section, content),
+        mistake=missing_field_error(kind, section, content),
         rotates=_rotates(secret),
     )
 
@@ -347,7 +353,7 @@ def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
         f"{configured.mount}/{configured.path}" if (configured := document.poll.trigger) else ""
     )
     vault = document.vault
-    own_patterns = own_paths(
+    own_patterns = reserved_path_excludes(
         f"{tree.kv.mount}/{tree.kv.prefix}", vault.status, trigger, vault.requests
     )
     return DesiredTree(
@@ -471,3 +477,8 @@ def _receiver(notify: schema.Notify, resolve_path: Callable[[str], str]) -> Rece
         schemes=tuple(notify.schemes),
         hosts=tuple(notify.hosts),
     )
+
+
+# Former names, which are released.
+SwarmPart = SwarmOnlyConfig
+fill_from = fill_from_environment

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, cast
 
-from bridge.config.defaults import fill_in
+from bridge.config.defaults import apply_defaults
 from bridge.config.editor_schema import json_schema
-from bridge.config.include import read_whole
-from bridge.config.load import fill_from
+from bridge.config.include import read_with_includes
+from bridge.config.load import fill_from_environment
 from bridge.encode.yaml import Dumper, dump
 from bridge.keys.written import WrittenInt
 
 Json = dict[str, Any]
 
 
-def one_file(file: str, environ: Mapping[str, str] | None) -> Json:
+def merged_configuration(file: str, environ: Mapping[str, str] | None) -> Json:
     """Return the data of a single file that is equivalent to the configuration.
 
     Args:
@@ -24,13 +24,13 @@ def one_file(file: str, environ: Mapping[str, str] | None) -> Json:
     Raises:
         ConfigError: The configuration cannot be read.
     """
-    data = read_whole(file).data
-    fill_in(data)
+    data = read_with_includes(file).data
+    apply_defaults(data)
     for key in ("include", "defaults"):  # both have been applied
         data.pop(key, None)
     if environ is None:
         return data
-    fill_from(data, environ)
+    fill_from_environment(data, environ)
     schema = json_schema()
     filled = cast("Json", _with_defaults(data, schema, schema["$defs"]))
     if "bake" not in (data.get("rollout") or {}):
@@ -86,7 +86,7 @@ _Dumper.add_representer(
 )
 
 
-def written(data: Json) -> str:
+def to_yaml(data: Json) -> str:
     """Serialize configuration data as YAML."""
     return dump(data, dumper=_Dumper)
 
@@ -98,3 +98,8 @@ def for_json(value: Any, key: str = "") -> Any:
     if isinstance(value, list):
         return [for_json(item) for item in value]
     return value.text if key == "mode" and isinstance(value, WrittenInt) else value
+
+
+# Former names, which are released.
+one_file = merged_configuration
+written = to_yaml

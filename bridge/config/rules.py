@@ -10,31 +10,31 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from bridge.config.schema import overlaps
-from bridge.config.secrets import contradictions_of
-from bridge.config.service_rules import disagreements
-from bridge.config.yaml_file import Source
+from bridge.config.schema import reserved_path_errors
+from bridge.config.secrets import probe_key_errors
+from bridge.config.service_rules import conflicting_service_keys
+from bridge.config.yaml_file import YamlDocument
 from bridge.config.yaml_parser import Key
-from bridge.errors import Problem
+from bridge.errors import ConfigProblem
 from bridge.keys.base import Model
 from bridge.keys.durations import duration, duration_text
 from bridge.keys.values import docker_host, is_plain_and_remote
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
-from bridge.model.swarm.service import place_of, short_target
+from bridge.model.swarm.service import mount_path_of, short_target
 from bridge.model.versions.names import MAX_NAME, name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
-from bridge.sources.validation import Mistakes, mapping, of_template
+from bridge.sources.validation import ValidationErrors, as_mapping, template_key_errors
 
 _OWNER_KEYS = ("file", "uid", "gid", "mode")
 _CONTENT_KEYS = ("format", "template", "decode")
 _PER_FILE_KEYS = (*_CONTENT_KEYS, "password_file", "stack_keys", "adopt_names")
 
 
-def contradictions(source: Source) -> list[Problem]:
+def cross_key_errors(source: YamlDocument) -> list[ConfigProblem]:
     """Return the errors between keys."""
     problems = []
     for rule in _RULES:
@@ -43,13 +43,13 @@ def contradictions(source: Source) -> list[Problem]:
     return problems
 
 
-def doubts(source: Source, address: str) -> tuple[str, ...]:
+def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
     """Return warnings about settings that are allowed but probably unintended."""
     warnings: list[tuple[Key, str]] = []
     if is_plain_and_remote(address):
         message = "tokens and values cross the network in clear text: use https://"
         warnings.append((("vault", "address"), message))
-    if not (mapping(source.data.get("secrets")) or source.data.get("trees")):
+    if not (as_mapping(source.data.get("secrets")) or source.data.get("trees")):
         warnings.append((("secrets",), "no secret is configured, so there is nothing to do"))
     warnings += [(key, "no file matches this pattern") for key in source.unmatched]
     warnings += _differing_file_modes(source.data)
@@ -57,7 +57,7 @@ def doubts(source: Source, address: str) -> tuple[str, ...]:
     return tuple(str(source.problem(key, message)) for key, message in warnings)
 
 
-def _differing_file_modes(data: dict[str, Any]) -> Mistakes:
+def _differing_file_modes(data: dict[str, Any]) -> ValidationErrors:
     for key, entries in _matches(data, ("secrets", "*", "services", "*")):
         if isinstance(entries, list) and _has_differing_owners(entries):
             message = (
@@ -70,15 +70,15 @@ def _differing_file_modes(data: dict[str, Any]) -> Mistakes:
 def _has_differing_owners(entries: list[object]) -> bool:
     """Return whether two entries of a service give one file different owners or modes."""
     by_file: dict[str, list[object]] = {}
-    for entry in map(mapping, entries):
+    for entry in map(as_mapping, entries):
         ownership = [entry.get(key) for key in _OWNER_KEYS]
         if by_file.setdefault(str(entry.get("file")), ownership) != ownership:
             return True
     return False
 
 
-def _http_exposure(data: dict[str, Any]) -> Mistakes:
-    http = mapping(data.get("http"))
+def _http_exposure(data: dict[str, Any]) -> ValidationErrors:
+    http = as_mapping(data.get("http"))
     try:
         host, _ = listen_address(str(http.get("listen", "")))
     except ValueError:
@@ -96,8 +96,8 @@ def _http_exposure(data: dict[str, Any]) -> Mistakes:
         yield ("http", "listen"), message
 
 
-def _docker_errors(data: dict[str, Any]) -> Mistakes:
-    docker = mapping(data.get("docker"))
+def _docker_errors(data: dict[str, Any]) -> ValidationErrors:
+    docker = as_mapping(data.get("docker"))
     try:
         host = docker_host(str(docker.get("host", "")))
     except ValueError:
@@ -112,22 +112,22 @@ def _docker_errors(data: dict[str, Any]) -> Mistakes:
     yield from _key_pair_errors("docker", docker)
 
 
-def _certificate_errors(data: dict[str, Any]) -> Mistakes:
+def _certificate_errors(data: dict[str, Any]) -> ValidationErrors:
     for section in ("vault", "http"):
-        yield from _key_pair_errors(section, mapping(data.get(section)))
+        yield from _key_pair_errors(section, as_mapping(data.get(section)))
 
 
-def _key_pair_errors(section: str, settings: Mapping[str, Any]) -> Mistakes:
+def _key_pair_errors(section: str, settings: Mapping[str, Any]) -> ValidationErrors:
     for key, partner in (("cert_file", "key_file"), ("key_file", "cert_file")):
         if key in settings and partner not in settings:
             yield (section, key), f"it needs `{partner}` beside it"
 
 
-def _window_errors(data: dict[str, Any]) -> Mistakes:
-    windows = mapping(data.get("rollout")).get("windows")
+def _window_errors(data: dict[str, Any]) -> ValidationErrors:
+    windows = as_mapping(data.get("rollout")).get("windows")
     for index, window in enumerate(_as_list(windows)):
-        allow = mapping(window).get("allow")
-        zone = mapping(window).get("tz", "UTC")
+        allow = as_mapping(window).get("allow")
+        zone = as_mapping(window).get("tz", "UTC")
         if isinstance(allow, str) and isinstance(zone, str):
             try:
                 Window.read(allow, zone)
@@ -135,9 +135,9 @@ def _window_errors(data: dict[str, Any]) -> Mistakes:
                 yield ("rollout", "windows", index), str(error)
 
 
-def _name_clashes(data: dict[str, Any]) -> Mistakes:
+def _name_clashes(data: dict[str, Any]) -> ValidationErrors:
     spellings: dict[str, str] = {}
-    for name in mapping(data.get("secrets")):
+    for name in as_mapping(data.get("secrets")):
         first = spellings.setdefault(name.lower(), name)
         if first != name:
             message = f"it differs from `{first}` only in case, and Docker ignores case in names"
@@ -146,43 +146,43 @@ def _name_clashes(data: dict[str, Any]) -> Mistakes:
 
 def _configured_kinds(secret: object) -> list[AnyKind]:
     """Return the kinds of sources that a secret names; an empty section counts as absent."""
-    return [kind for kind in kinds.KINDS if mapping(secret).get(kind.key) is not None]
+    return [kind for kind in kinds.KINDS if as_mapping(secret).get(kind.key) is not None]
 
 
-def _source_count_errors(data: dict[str, Any]) -> Mistakes:
+def _source_count_errors(data: dict[str, Any]) -> ValidationErrors:
     keys = [f"`{kind.key}`" for kind in kinds.KINDS]
     # The message starts as in earlier releases, since scripts may match it.
     needed = f"exactly one of {', '.join(keys[:3])} is needed, or else {' or '.join(keys[3:])}"
-    for name, secret in mapping(data.get("secrets")).items():
+    for name, secret in as_mapping(data.get("secrets")).items():
         given = [kind.key for kind in _configured_kinds(secret)]
         if len(given) != 1:
             detail = f"found {' and '.join(given)}" if given else "none is given"
             yield ("secrets", name), f"{needed}; {detail}"
 
 
-def _kind_errors(data: dict[str, Any]) -> Mistakes:
+def _kind_errors(data: dict[str, Any]) -> ValidationErrors:
     """Yield the errors that each kind finds within and between its secrets.
 
     A secret that names several kinds is checked by the first, since their errors would contradict.
     """
     by_kind: dict[str, dict[str, dict[str, Any]]] = {kind.key: {} for kind in kinds.KINDS}
-    for name, secret in mapping(data.get("secrets")).items():
+    for name, secret in as_mapping(data.get("secrets")).items():
         configured = _configured_kinds(secret)
         if not configured:
             continue  # reported by ``_source_count_errors``
         kind = configured[0]
         by_kind[kind.key][name] = secret
-        yield from kind.mistakes(name, for_its_kind(secret), data)
+        yield from kind.mistakes(name, secret_for_kind_checks(secret), data)
     for kind in kinds.KINDS:
         yield from kind.conflicts(by_kind[kind.key])
 
 
-def _tree_errors(data: dict[str, Any]) -> Mistakes:
+def _tree_errors(data: dict[str, Any]) -> ValidationErrors:
     """Yield the errors of each tree, by checking it as if it were one KV secret."""
     for index, tree in enumerate(_as_list(data.get("trees"))):
-        field = mapping(tree).get("field")
+        field = as_mapping(tree).get("field")
         kv = {"field": field} if field else {}
-        secret = {**mapping(tree), "kv": kv}
+        secret = {**as_mapping(tree), "kv": kv}
         for key, message in Kv().mistakes("", secret, data):
             subkey = key[2:]  # without ``secrets`` and the name
             if subkey[0] == "kv":
@@ -190,27 +190,27 @@ def _tree_errors(data: dict[str, Any]) -> Mistakes:
             yield ("trees", index, *subkey), message
 
 
-def _lease_errors(data: dict[str, Any]) -> Mistakes:
+def _lease_errors(data: dict[str, Any]) -> ValidationErrors:
     leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
     supported_by = {"lease": leased, "precheck": "`database` and `static`"}
-    for name, secret in mapping(data.get("secrets")).items():
+    for name, secret in as_mapping(data.get("secrets")).items():
         given = _configured_kinds(secret)
         if not given or any(kind.noun.leased for kind in given):
             continue
         for key, supported in supported_by.items():
-            if key in mapping(secret):
+            if key in as_mapping(secret):
                 message = f"a version from `{given[0].key}` has no lease: this is for {supported}"
                 yield ("secrets", name, key), message
 
 
-def _max_age_errors(data: dict[str, Any]) -> Mistakes:
+def _max_age_errors(data: dict[str, Any]) -> ValidationErrors:
     """Compare ``max_age`` with ``rotate_every``, which says when a credential is replaced."""
-    for name, secret in mapping(data.get("secrets")).items():
-        setting = mapping(secret).get("max_age")
+    for name, secret in as_mapping(data.get("secrets")).items():
+        setting = as_mapping(secret).get("max_age")
         if setting is None:
             setting = data.get("max_age")
         max_age = _seconds_or_none(setting)
-        lease = mapping(mapping(secret).get("lease"))
+        lease = as_mapping(as_mapping(secret).get("lease"))
         rotate_every = _seconds_or_none(lease.get("rotate_every"))
         if max_age is None or rotate_every is None:
             continue
@@ -248,7 +248,7 @@ class _Files:
 
     def first_clash(self, target: str) -> _File | None:
         """Return the first file that is at a target's path, below it, or at a parent folder."""
-        path = place_of(target)
+        path = mount_path_of(target)
         clashes = [self._by_path.get(path), self._by_folder.get(path)]
         clashes += [self._by_path.get(folder) for folder in _parent_folders(path)]
         return min(filter(None, clashes), default=None)
@@ -256,7 +256,7 @@ class _Files:
     def add(self, secret: str, target: str) -> None:
         file = _File(self._count, secret, target)
         self._count += 1
-        path = place_of(target)
+        path = mount_path_of(target)
         self._by_path.setdefault(path, file)
         for folder in _parent_folders(path):
             self._by_folder.setdefault(folder, file)
@@ -267,10 +267,10 @@ def _parent_folders(path: str) -> Iterator[str]:
         yield path
 
 
-def _target_clashes(data: dict[str, Any]) -> Mistakes:
+def _target_clashes(data: dict[str, Any]) -> ValidationErrors:
     by_service: dict[str, _Files] = {}
-    for name, secret in mapping(data.get("secrets")).items():
-        for service, entries in mapping(mapping(secret).get("services")).items():
+    for name, secret in as_mapping(data.get("secrets")).items():
+        for service, entries in as_mapping(as_mapping(secret).get("services")).items():
             files = by_service.setdefault(service, _Files())
             for subkey, target in _service_targets(name, secret, entries):
                 if other := files.first_clash(target):
@@ -282,11 +282,11 @@ def _target_clashes(data: dict[str, Any]) -> Mistakes:
 def _service_targets(name: str, secret: object, entries: object) -> Iterator[tuple[Key, str]]:
     """Yield the targets of a service's entry or list of entries, each with its entry's subkey."""
     if not isinstance(entries, list):
-        for target in _entry_targets(name, secret, mapping(entries)):
+        for target in _entry_targets(name, secret, as_mapping(entries)):
             yield (), target
         return
     for index, entry in enumerate(entries):
-        for target in _entry_targets(name, secret, mapping(entry)):
+        for target in _entry_targets(name, secret, as_mapping(entry)):
             yield (index,), target
 
 
@@ -297,10 +297,10 @@ def _entry_targets(name: str, secret: object, entry: Mapping[str, Any]) -> list[
         return []  # malformed: the schema reports it
     if "file" in entry:
         return [name_of_file(name, str(entry["file"]))]
-    return sorted(set(_stems(name, secret)))
+    return sorted(set(_docker_base_names(name, secret)))
 
 
-def _stems(name: str, secret: object) -> list[str]:
+def _docker_base_names(name: str, secret: object) -> list[str]:
     """Return the names of a secret's Docker secrets without ``_vN``: one for each file."""
     files = files_in(secret) or [""]
     return [name_of_file(name, str(file)) for file in files]
@@ -315,8 +315,8 @@ def _clash_message(name: str, service: str, target: str, other: _File) -> str:
     return f"`{other.secret}` has this target in {service} too; give one of them another `target`"
 
 
-def _trigger_errors(data: dict[str, Any]) -> Mistakes:
-    trigger = _mount_and_path(mapping(data.get("poll")).get("trigger"))
+def _trigger_errors(data: dict[str, Any]) -> ValidationErrors:
+    trigger = _mount_and_path(as_mapping(data.get("poll")).get("trigger"))
     if not all(trigger):
         return
     for pattern in (("secrets", "*", "kv"), ("secrets", "*", "lease", "rotate_on")):
@@ -327,8 +327,8 @@ def _trigger_errors(data: dict[str, Any]) -> Mistakes:
 
 
 def _mount_and_path(section: object) -> tuple[str, str]:
-    mount = str(mapping(section).get("mount", ""))
-    path = str(mapping(section).get("path", ""))
+    mount = str(as_mapping(section).get("mount", ""))
+    path = str(as_mapping(section).get("path", ""))
     return mount.strip("/"), path.strip("/")
 
 
@@ -338,7 +338,7 @@ def _matches(data: object, pattern: tuple[str, ...], prefix: Key = ()) -> Iterat
         yield prefix, data
         return
     first, rest = pattern[0], pattern[1:]
-    section = mapping(data)
+    section = as_mapping(data)
     if first == "*":
         for name, value in section.items():
             yield from _matches(value, rest, (*prefix, name))
@@ -353,32 +353,32 @@ def _as_list(value: object) -> list[Any]:
 
 def files_in(secret: object) -> Mapping[str, Any]:
     """Return the raw ``files`` of a secret."""
-    return mapping(mapping(secret).get("files"))
+    return as_mapping(as_mapping(secret).get("files"))
 
 
-def for_its_kind(secret: Mapping[str, Any]) -> Mapping[str, Any]:
+def secret_for_kind_checks(secret: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a secret as its kind should check it: one with ``files`` takes all fields."""
     if not files_in(secret):
         return secret
     checked = {key: value for key, value in secret.items() if key not in _CONTENT_KEYS}
     checked["format"] = "json"
-    kv = dict(mapping(secret.get("kv")))
+    kv = dict(as_mapping(secret.get("kv")))
     kv.pop("field", None)
     if kv:
         checked["kv"] = kv
     return checked
 
 
-def mistakes_in_files(data: Mapping[str, Any]) -> Mistakes:
+def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
     """Yield the errors in the ``files`` of all secrets."""
-    secrets = mapping(data.get("secrets"))
+    secrets = as_mapping(data.get("secrets"))
     owners = {name.lower(): f"the secret `{name}`" for name in secrets}
     for name, secret in secrets.items():
         if files_in(secret):
             yield from _misplaced_file_keys(name, secret)
         for file, section in files_in(secret).items():
             key = ("secrets", name, "files", file)
-            for subkey, message in _file_content_errors(mapping(section)):
+            for subkey, message in _file_content_errors(as_mapping(section)):
                 yield (*key, *subkey), message
 
             stem = name_of_file(name, str(file))
@@ -392,12 +392,12 @@ def mistakes_in_files(data: Mapping[str, Any]) -> Mistakes:
             owners[stem.lower()] = f"the file `{file}` of `{name}`"
 
 
-def _misplaced_file_keys(name: str, secret: Mapping[str, Any]) -> Mistakes:
+def _misplaced_file_keys(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     message = "each of the `files` has its own: move this there"
     for key in _PER_FILE_KEYS:
         if key in secret:
             yield ("secrets", name, key), message
-    if "field" in mapping(secret.get("kv")):
+    if "field" in as_mapping(secret.get("kv")):
         yield ("secrets", name, "kv", "field"), message
 
 
@@ -405,15 +405,19 @@ def _file_sections(name: str, secret: object) -> Iterator[tuple[Key, str, Mappin
     """Yield the key, stem and section of each file. A secret without ``files`` is one file."""
     files = files_in(secret)
     if not files:
-        yield ("secrets", name), name_of_file(str(name), ""), mapping(secret)
+        yield ("secrets", name), name_of_file(str(name), ""), as_mapping(secret)
     for file, section in files.items():
-        yield ("secrets", name, "files", file), name_of_file(str(name), str(file)), mapping(section)
+        yield (
+            ("secrets", name, "files", file),
+            name_of_file(str(name), str(file)),
+            as_mapping(section),
+        )
 
 
-def _keystore_errors(data: Mapping[str, Any]) -> Mistakes:
-    for name, secret in mapping(data.get("secrets")).items():
+def _keystore_errors(data: Mapping[str, Any]) -> ValidationErrors:
+    for name, secret in as_mapping(data.get("secrets")).items():
         for key, _, section in _file_sections(name, secret):
-            for subkey, message in _file_keystore_errors(section, mapping(secret)):
+            for subkey, message in _file_keystore_errors(section, as_mapping(secret)):
                 yield (*key, subkey), message
 
 
@@ -434,11 +438,11 @@ def _file_keystore_errors(
         yield "trailing_newline", "a keystore is not text: leave this out"
 
 
-def _former_name_clashes(data: Mapping[str, Any]) -> Mistakes:
+def _former_name_clashes(data: Mapping[str, Any]) -> ValidationErrors:
     """Yield an error for each ``adopt_names`` entry with two owners: a stack's key needs one."""
     owners: dict[str, str] = {}
-    for name, secret in mapping(data.get("secrets")).items():
-        owners |= {stem: stem for stem in _stems(name, secret)}
+    for name, secret in as_mapping(data.get("secrets")).items():
+        owners |= {stem: stem for stem in _docker_base_names(name, secret)}
         owners |= dict.fromkeys(_adopt_names(secret), name)
     for key, file in _matches(data, ("secrets", "*", "files", "*")):
         _, secret_name, _, file_name = key
@@ -450,12 +454,12 @@ def _former_name_clashes(data: Mapping[str, Any]) -> Mistakes:
                 yield (*key, "adopt_names"), message
 
 
-def _alias_errors(data: Mapping[str, Any]) -> Mistakes:
+def _alias_errors(data: Mapping[str, Any]) -> ValidationErrors:
     """Yield an error for each alias name that does not identify one file of one secret."""
     owners: dict[str, str] = {}
     aliases: list[tuple[Key, str, str]] = []
-    for name, secret in mapping(data.get("secrets")).items():
-        if files_in(secret) and isinstance(mapping(secret).get("alias"), str):
+    for name, secret in as_mapping(data.get("secrets")).items():
+        if files_in(secret) and isinstance(as_mapping(secret).get("alias"), str):
             message = "each of the `files` has its own name: move this there"
             yield ("secrets", name, "alias"), message
         for key, stem, section in _file_sections(name, secret):
@@ -471,23 +475,23 @@ def _alias_errors(data: Mapping[str, Any]) -> Mistakes:
 
 
 def _adopt_names(section: object) -> list[str]:
-    return [str(name) for name in _as_list(mapping(section).get("adopt_names"))]
+    return [str(name) for name in _as_list(as_mapping(section).get("adopt_names"))]
 
 
-def _file_content_errors(file: Mapping[str, Any]) -> Mistakes:
+def _file_content_errors(file: Mapping[str, Any]) -> ValidationErrors:
     """Yield the errors in the content keys of one file, with keys relative to that file."""
     takes_all_fields = file.get("format", "raw") != "raw"
     choices = ["field" in file, "template" in file, takes_all_fields]
     if choices.count(True) != 1:
         yield (), "exactly one of `field`, `template` and `format: json` or `dotenv` is needed"
     elif "template" in file:
-        for key, message in of_template("", file):
+        for key, message in template_key_errors("", file):
             yield key[2:], message  # without ``secrets`` and the name
     elif takes_all_fields and "decode" in file:
         yield ("decode",), "it is for one `field`: leave this out"
 
 
-def lacking_field(kind: AnyKind, section: Model, content: Content) -> str:
+def missing_field_error(kind: AnyKind, section: Model, content: Content) -> str:
     """Return an error if a file uses a field that this kind's credentials lack; else empty.
 
     The error holds up only this secret, like a field that is missing from a KV version.
@@ -513,11 +517,11 @@ _RULES = (
     _docker_errors,
     _certificate_errors,
     _window_errors,
-    contradictions_of,
+    probe_key_errors,
     _name_clashes,
     _source_count_errors,
     _kind_errors,
-    mistakes_in_files,
+    file_errors,
     _alias_errors,
     _former_name_clashes,
     _keystore_errors,
@@ -525,6 +529,14 @@ _RULES = (
     _lease_errors,
     _max_age_errors,
     _target_clashes,
-    disagreements,
-    overlaps,
+    conflicting_service_keys,
+    reserved_path_errors,
 )
+
+
+# Former names, which are released.
+contradictions = cross_key_errors
+doubts = config_warnings
+for_its_kind = secret_for_kind_checks
+mistakes_in_files = file_errors
+lacking_field = missing_field_error

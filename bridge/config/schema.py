@@ -40,7 +40,7 @@ from bridge.keys.values import (
 )
 from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
 from bridge.sources.kind import AnyKind
-from bridge.sources.validation import Mistakes, mapping
+from bridge.sources.validation import ValidationErrors, as_mapping
 
 
 class Status(Model):
@@ -70,12 +70,12 @@ _OWN_FOLDERS: tuple[tuple[str, type[Status | Requests], str], ...] = (
 )
 
 
-def overlaps(data: dict[str, Any]) -> Mistakes:
+def reserved_path_errors(data: dict[str, Any]) -> ValidationErrors:
     """Yield an error for each configured path within the folder of the status or the requests."""
     folders: dict[str, tuple[str, str]] = {}
     for name, model, purpose in _OWN_FOLDERS:
         with suppress(ValidationError):  # it is absent, or the schema reports it
-            section = model.model_validate(mapping(data.get("vault")).get(name))
+            section = model.model_validate(as_mapping(data.get("vault")).get(name))
             folders[name] = f"{section.mount}/{section.prefix}/", purpose
     for name, (folder, purpose) in folders.items():
         others = {("vault", n): f.rstrip("/") for n, (f, _) in folders.items() if n != name}
@@ -90,23 +90,23 @@ def _kv_paths(data: dict[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str
     normalize = TypeAdapter(VaultFolder).validate_python
     for key, section in _kv_sections(data):
         with suppress(ValidationError):
-            parts = [normalize(mapping(section).get(part)) for part in ("mount", str(key[-1]))]
+            parts = [normalize(as_mapping(section).get(part)) for part in ("mount", str(key[-1]))]
             yield key, "/".join(parts)
 
 
 def _kv_sections(data: dict[str, Any]) -> Iterator[tuple[tuple[str | int, ...], object]]:
     """Yield the key of each KV path or prefix, and the section that has it."""
-    for name, secret in mapping(data.get("secrets")).items():
-        yield ("secrets", name, "kv", "path"), mapping(secret).get("kv")
-        lease = mapping(mapping(secret).get("lease"))
+    for name, secret in as_mapping(data.get("secrets")).items():
+        yield ("secrets", name, "kv", "path"), as_mapping(secret).get("kv")
+        lease = as_mapping(as_mapping(secret).get("lease"))
         yield ("secrets", name, "lease", "rotate_on", "path"), lease.get("rotate_on")
     trees = data.get("trees")
     for number, tree in enumerate(trees if isinstance(trees, list) else ()):
-        yield ("trees", number, "kv", "prefix"), mapping(tree).get("kv")
-    yield ("poll", "trigger", "path"), mapping(data.get("poll")).get("trigger")
+        yield ("trees", number, "kv", "prefix"), as_mapping(tree).get("kv")
+    yield ("poll", "trigger", "path"), as_mapping(data.get("poll")).get("trigger")
 
 
-def own_paths(
+def reserved_path_excludes(
     tree: str, status: Status | None, trigger: str = "", requests: Requests | None = None
 ) -> Iterator[str]:
     """Yield the ``exclude`` patterns that keep status, trigger and requests out of a tree.
@@ -521,3 +521,8 @@ def document_model(source_kinds: tuple[AnyKind, ...]) -> type[Document]:
         __doc__=Document.__doc__,
         secrets=(dict[Name, secret], {}),
     )
+
+
+# Former names, which are released.
+overlaps = reserved_path_errors
+own_paths = reserved_path_excludes

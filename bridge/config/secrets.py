@@ -17,6 +17,7 @@ from bridge.keys.values import (
     DatabaseUrl,
     Digits,
     Duration,
+    FileTarget,
     Interval,
     MaxAge,
     Mode,
@@ -25,16 +26,15 @@ from bridge.keys.values import (
     ProbeUrl,
     ServiceName,
     ServicePattern,
-    Target,
     VaultPath,
     in_folder,
 )
-from bridge.model.configuration.desired import PATH
+from bridge.model.configuration.desired import PATH_PLACEHOLDER
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
 from bridge.model.versions.names import is_valid_alias, is_valid_name
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import KvTreeSection
-from bridge.sources.validation import Mistakes, mapping
+from bridge.sources.validation import ValidationErrors, as_mapping
 
 
 class Verify(Model):
@@ -84,7 +84,9 @@ def _expand_url(value: object) -> object:
     return {"url": value} if isinstance(value, str) else value
 
 
-Precheckable = Annotated[Login, BeforeValidator(_expand_url, json_schema_input_type=str | Login)]
+PrecheckSectionOrUrl = Annotated[
+    Login, BeforeValidator(_expand_url, json_schema_input_type=str | Login)
+]
 """A ``precheck`` section, or just its URL."""
 
 
@@ -124,10 +126,10 @@ def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
     )
 
 
-def contradictions_of(data: dict[str, Any]) -> Mistakes:
+def probe_key_errors(data: dict[str, Any]) -> ValidationErrors:
     """Yield the errors between the keys of each probe."""
-    for services, section in mapping(data.get("verify")).items():
-        given = mapping(section)
+    for services, section in as_mapping(data.get("verify")).items():
+        given = as_mapping(section)
         if ("http" in given) == ("exec" in given):
             yield ("verify", services), "exactly one of `http` and `exec` is needed"
         for key in ("expect", "ca_file"):
@@ -180,7 +182,7 @@ class Service(ServiceKeys):
     """Which of the secret's `files` this is. Default: all of them, and a new one gets the target
     `NAME_FILE`.
     """
-    target: Target | None = None
+    target: FileTarget | None = None
     """A file name or a relative path below `/run/secrets`, or an absolute path. If the service has
     the secret under several targets, this selects one. Default: the service's only target for the
     secret, or else the secret's name.
@@ -250,7 +252,7 @@ class Secret(Model):
 
     lease: Lease | None = None
     """When a new generation is issued and the former one revoked. Not for `kv`."""
-    precheck: Precheckable | None = None
+    precheck: PrecheckSectionOrUrl | None = None
     """For `database` and `static`: a database URL, as in `postgresql://db.example.net:5432/shop`.
     The bridge tests each new credential by logging in there, before a service gets it and every
     minute afterwards.
@@ -327,7 +329,7 @@ def secret_model(kinds: tuple[AnyKind, ...]) -> type[Secret]:
     return cast("type[Secret]", model)
 
 
-def origin_of(secret: Secret, kinds: tuple[AnyKind, ...]) -> tuple[AnyKind, Model]:
+def source_section_of(secret: Secret, kinds: tuple[AnyKind, ...]) -> tuple[AnyKind, Model]:
     """Return a secret's kind of source and its section.
 
     Raises:
@@ -371,9 +373,12 @@ class Discovery(Model):
 
 
 def _validate_name_pattern(value: str) -> str:
-    if value.count(PATH) != 1 or not is_valid_name(value.replace(PATH, "x")):
+    if value.count(PATH_PLACEHOLDER) != 1 or not is_valid_name(
+        value.replace(PATH_PLACEHOLDER, "x")
+    ):
         raise ValueError(
-            f"a name with `{PATH}` in it once is needed, as in shop_{PATH}, and else with letters,"
+            f"a name with `{PATH_PLACEHOLDER}` in it once is needed, "
+            f"as in shop_{PATH_PLACEHOLDER}, and else with letters,"
             " digits, `_`, `-` and `.` alone"
         )
     return value
@@ -417,3 +422,8 @@ class Tree(Model):
     alias: bool | None = None
     """As for one secret; each has its own name. For a stack's first deploy the alias must exist
     already, so set `mirror: always`."""
+
+
+# Former names, which are released.
+contradictions_of = probe_key_errors
+origin_of = source_section_of

@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from bridge.keys.base import Model
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
-from bridge.sources.validation import mapping
+from bridge.sources.validation import as_mapping
 
 OnFinishedJob = Literal["hold", "scale_to_zero"]
 
@@ -43,7 +43,7 @@ def _rule(pattern: str, keys: ServiceKeys) -> ServiceRule:
     return ServiceRule(pattern, kind, scales_to_zero=keys.on_finished_job == "scale_to_zero")
 
 
-def disagreements(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
+def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
     """Yield the key and the error for each entry that describes a service unlike an earlier one."""
     first: dict[tuple[str, str], tuple[str, object]] = {}
     for secret, service, key, value in _listed_keys(data):
@@ -58,10 +58,10 @@ def disagreements(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], st
 
 def _listed_keys(data: Mapping[str, Any]) -> Iterator[tuple[str, str, str, object]]:
     """Yield the secret, service, key and value wherever a listed service has one of the keys."""
-    for secret, section in mapping(data.get("secrets")).items():
-        for service, files in mapping(mapping(section).get("services")).items():
+    for secret, section in as_mapping(data.get("secrets")).items():
+        for service, files in as_mapping(as_mapping(section).get("services")).items():
             entries = files if isinstance(files, list) else [files]
-            for entry in map(mapping, entries):
+            for entry in map(as_mapping, entries):
                 for key in _KEYS:
                     if entry.get(key) is not None:
                         yield secret, service, key, entry[key]

@@ -8,11 +8,11 @@ from typing import Any
 from pydantic import ValidationError
 
 from bridge.config.editor_schema import keys_at
-from bridge.config.yaml_file import Source
+from bridge.config.yaml_file import YamlDocument
 from bridge.config.yaml_parser import Key
-from bridge.errors import Problem
+from bridge.errors import ConfigProblem
 from bridge.model.configuration.auth import METHODS
-from bridge.model.text.suggestions import nearest
+from bridge.model.text.suggestions import closest_name
 
 _MESSAGES = {
     "missing": "it is needed",
@@ -39,7 +39,7 @@ _MESSAGES = {
 """Messages by pydantic's error type; the error's context fills the braces."""
 
 
-def translated(source: Source, error: ValidationError) -> Iterator[Problem]:
+def problems_from_pydantic(source: YamlDocument, error: ValidationError) -> Iterator[ConfigProblem]:
     """Yield a problem for each pydantic error, at its key in the file."""
     for detail in error.errors(include_url=False, include_input=False):
         key = _file_key(source.data, detail["loc"])
@@ -69,7 +69,7 @@ def _message(key: Key, error_type: str, detail: Any) -> str:
         valid_keys = keys_at(key[:-1])
         if key[-1] in valid_keys:
             return "this key is for another `method`: leave it out"
-        suggestion = nearest(str(key[-1]), valid_keys)
+        suggestion = closest_name(str(key[-1]), valid_keys)
         if suggestion:
             return f"unknown key; did you mean `{suggestion}`?"
         return f"unknown key; known here: {', '.join(valid_keys)}"
@@ -82,3 +82,7 @@ def _message(key: Key, error_type: str, detail: Any) -> str:
     return (
         _MESSAGES[error_type].format_map(context) if error_type in _MESSAGES else str(detail["msg"])
     )
+
+
+# Former names, which are released.
+translated = problems_from_pydantic

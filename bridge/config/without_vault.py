@@ -6,10 +6,10 @@ import os
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bridge.config.include import read_whole
+from bridge.config.include import read_with_includes
 from bridge.config.load import Configuration, configuration_of, variables_of
-from bridge.config.yaml_file import Source
-from bridge.sources.validation import mapping
+from bridge.config.yaml_file import YamlDocument
+from bridge.sources.validation import as_mapping
 
 _NO_VAULT = {
     "address": "https://vault.invalid",
@@ -31,8 +31,8 @@ def load_without_vault(file: str | None, environ: Mapping[str, str]) -> Configur
     Raises:
         ConfigError: The configuration is invalid.
     """
-    source = Source(file="the environment") if file is None else read_whole(file)
-    given = mapping(source.data.get("vault"))
+    source = YamlDocument(file="the environment") if file is None else read_with_includes(file)
+    given = as_mapping(source.data.get("vault"))
     namespace = variables_of(source.data, environ).variable_for("namespace")
     source.data["vault"] = _NO_VAULT | {
         key: given[key] for key in _KEYS_THAT_SELECT_SOURCES if key in given

@@ -13,13 +13,13 @@ from typing import Any
 
 import yaml
 
-from bridge.config.yaml_parser import BRACES, TOO_DEEP, Key, Parser, Refused
-from bridge.errors import ConfigError, Problem
+from bridge.config.yaml_parser import BRACES_HINT, TOO_DEEP, Key, Parser, YamlRefused
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.runtime.text_files import NotText, read_text
 
 
 @dataclass(slots=True, kw_only=True)
-class Source:
+class YamlDocument:
     """The parsed contents of a configuration file.
 
     Attributes:
@@ -36,15 +36,15 @@ class Source:
 
     file: str
     data: dict[str, Any] = field(default_factory=dict)
-    problems: list[Problem] = field(default_factory=list)
+    problems: list[ConfigProblem] = field(default_factory=list)
     text: str = field(default="", repr=False)
     lines: dict[Key, int] = field(default_factory=dict)
-    elsewhere: dict[Key, tuple[Source, Key]] = field(default_factory=dict)
+    elsewhere: dict[Key, tuple[YamlDocument, Key]] = field(default_factory=dict)
     unmatched: list[Key] = field(default_factory=list)
     as_text: bool = False
     values: int = 0
 
-    def origin(self, key: Key) -> tuple[Source, Key]:
+    def origin(self, key: Key) -> tuple[YamlDocument, Key]:
         """Return the file that a key comes from, and the key within that file."""
         source, prefix = self.elsewhere.get(key[:2], (self, key[:2]))
         return source, (*prefix, *key[2:])
@@ -57,7 +57,7 @@ class Source:
             key = key[:-1]
         return self.lines.get(key, 1 if key else 0)
 
-    def place_of(self, place: str) -> tuple[str, int]:
+    def file_and_line(self, place: str) -> tuple[str, int]:
         """Return file and line of a dotted key or its nearest parent; the line is 0 if none exists.
 
         For several keys, as in ``secrets.a, secrets.b``, the first one counts.
@@ -76,15 +76,17 @@ class Source:
         source, source_key = self.origin(tuple(key))
         return source.file, source.line(source_key) if key else 0
 
-    def problem(self, key: Key, message: str) -> Problem:
+    place_of = file_and_line  # released name
+
+    def problem(self, key: Key, message: str) -> ConfigProblem:
         """Return a problem with the file and line of a key."""
         source, source_key = self.origin(key)
         if source_key and (invisible := _invisible_in(str(source_key[-1]))):
             message = f"the key has {invisible}; {message}"
-        return Problem(source.file, source.line(source_key), dotted(source_key), message)
+        return ConfigProblem(source.file, source.line(source_key), dotted_key(source_key), message)
 
 
-def dotted(key: Key) -> str:
+def dotted_key(key: Key) -> str:
     """Format a key path as users write it: ``notify[0].format``."""
     text = ""
     for part in key:
@@ -92,7 +94,7 @@ def dotted(key: Key) -> str:
     return text
 
 
-def read(file: str) -> Source:
+def read(file: str) -> YamlDocument:
     """Read a YAML file; nothing of its contents is quoted in an error.
 
     Raises:
@@ -102,32 +104,32 @@ def read(file: str) -> Source:
         text = read_text(file)
     except OSError as error:
         hint = "" if isinstance(error, NotText) else ": name the file with -c or $BRIDGE_CONFIG"
-        problem = Problem(file, 0, "", f"cannot be read ({error.strerror}){hint}")
+        problem = ConfigProblem(file, 0, "", f"cannot be read ({error.strerror}){hint}")
         raise ConfigError((problem,)) from None
-    return read_any(file, text)
+    return parse_yaml_text(file, text)
 
 
-def read_any(file: str, text: str, *, as_text: bool = False) -> Source:
+def parse_yaml_text(file: str, text: str, *, as_text: bool = False) -> YamlDocument:
     """Parse the text of a file; otherwise as ``read``. For ``as_text`` see ``Parser``."""
     text = _without_surrogate_pairs(text)
     try:
         parser = Parser(text, as_text=as_text)
         data = parser.document()
-    except (Refused, yaml.YAMLError) as error:
+    except (YamlRefused, yaml.YAMLError) as error:
         line, message = (
-            error.args if isinstance(error, Refused) else _describe_syntax_error(error, text)
+            error.args if isinstance(error, YamlRefused) else _describe_syntax_error(error, text)
         )
-        raise ConfigError((Problem(file, line, "", message),)) from None
-    source = Source(file=file, text=text, as_text=as_text, values=parser.values)
+        raise ConfigError((ConfigProblem(file, line, "", message),)) from None
+    source = YamlDocument(file=file, text=text, as_text=as_text, values=parser.values)
     source.problems += (
-        Problem(file, line, dotted(key), reason) for line, key, reason in parser.problems
+        ConfigProblem(file, line, dotted_key(key), reason) for line, key, reason in parser.problems
     )
     if isinstance(data, dict):
         source.data = data
     elif data is not None:
         example_key = "services" if as_text else "vault"
         message = f"a mapping is needed: keys such as `{example_key}:` and `secrets:`"
-        source.problems.append(Problem(file, 1, "", message))
+        source.problems.append(ConfigProblem(file, 1, "", message))
     return source
 
 
@@ -169,7 +171,7 @@ def _likely_cause(lines: list[str]) -> str:
     for offset, written in enumerate(reversed(lines[-5:])):
         if invisible := _invisible_in(written.replace("\t", " ")):
             return f"; line {len(lines) - offset} has {invisible}"
-    return f"; {BRACES}" if "{{" in lines[-1] else ""
+    return f"; {BRACES_HINT}" if "{{" in lines[-1] else ""
 
 
 _BLANK = re.compile("[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")
@@ -190,3 +192,9 @@ def _without_quotes(problem: str) -> str:
     if problem.startswith(("did not find expected", "could not find expected")):
         return problem  # quotes YAML's own punctuation
     return problem.split("'", 1)[0].removesuffix("but found ").rstrip(" ,:")
+
+
+# Former names, which are released.
+Source = YamlDocument
+dotted = dotted_key
+read_any = parse_yaml_text

@@ -23,7 +23,7 @@ MAX_DEPTH = 64
 _LONGEST_NUMBER = 100
 
 TOO_DEEP = f"it is nested too deeply: the limit is {MAX_DEPTH} levels"
-BRACES = (
+BRACES_HINT = (
     "text with `{{` goes in quotes that it does not have in it, or below `|-` into lines of its own"
 )
 
@@ -33,7 +33,7 @@ _TEXT_TAGS = frozenset(f"{_TAG}{name}" for name in ("str", "merge", "value", "ya
 _NULL_TAG = f"{_TAG}null"
 
 
-class Refused(Exception):
+class YamlRefused(Exception):
     """The parser cannot go on. The arguments are the line and a message that quotes nothing."""
 
 
@@ -61,13 +61,13 @@ class Parser:
         self.problems: list[tuple[int, Key, str]] = []
 
     def document(self) -> Any:
-        """Return the data; None for an empty file. Raises ``Refused`` or ``yaml.YAMLError``."""
+        """Return the data; None for an empty file. Raises ``YamlRefused`` or ``yaml.YAMLError``."""
         data = None
         for event in self._events_until(yaml.StreamEndEvent):
             if isinstance(event, yaml.NodeEvent):
                 line, value = self._line, self._value(event, ())
                 if value is not None and data is not None:
-                    raise Refused(line, "a second YAML document begins here: remove the `---`")
+                    raise YamlRefused(line, "a second YAML document begins here: remove the `---`")
                 data = data if value is None else value
         return data
 
@@ -100,10 +100,12 @@ class Parser:
         self.values += 1
         self._characters += len(value) if isinstance(value, str | bytes) else 0
         if len(path) > MAX_DEPTH:
-            raise Refused(self._line, TOO_DEEP)
+            raise YamlRefused(self._line, TOO_DEEP)
         if self.values > MAX_VALUES or self._characters > MAX_FILE_BYTES:
             limit = f"{MAX_VALUES:,} values or {MAX_FILE_BYTES // MIB} MiB"
-            raise Refused(self._line, f"with its aliases expanded it exceeds the limit of {limit}")
+            raise YamlRefused(
+                self._line, f"with its aliases expanded it exceeds the limit of {limit}"
+            )
 
     def _scalar(self, event: Any) -> Any:
         text: str = intern(event.value)  # mounts, fields and services repeat often
@@ -120,7 +122,7 @@ class Parser:
             )
         except (ValueError, LookupError, AttributeError):
             message = "not YAML: an invalid date, number or boolean; put text in quotes"
-            raise Refused(self._line, message) from None
+            raise YamlRefused(self._line, message) from None
         return WrittenInt(value, text) if type(value) is int else value
 
     def _sequence(self, path: Key) -> list[Any]:
@@ -143,7 +145,9 @@ class Parser:
             value = self._item(self._loader.get_event(), child_path)
             if not isinstance(key, str):
                 message = "a key that is not text; put it in quotes"
-                self.problems.append((line, path, BRACES if isinstance(key, dict) else message))
+                self.problems.append(
+                    (line, path, BRACES_HINT if isinstance(key, dict) else message)
+                )
                 continue
             merges = key == "<<" and not getattr(event, "style", None)
             if key in first_lines and not (
@@ -169,16 +173,16 @@ class Parser:
         if isinstance(value, list):
             parts = [((*path, position), part) for position, part in enumerate(value)]
         if not all(isinstance(part, dict) for _, part in parts):
-            raise Refused(self._line, "not YAML: `<<` takes a mapping or a list of mappings")
+            raise YamlRefused(self._line, "not YAML: `<<` takes a mapping or a list of mappings")
         return {k: (v, (*origin, k)) for origin, part in reversed(parts) for k, v in part.items()}
 
     def _alias(self, name: str, path: Key) -> Any:
         if name not in self._anchors:
             message = "not YAML: found undefined alias; put text that begins with `*` in quotes"
-            raise Refused(self._line, message)
+            raise YamlRefused(self._line, message)
         anchored = self._anchors[name]
         if anchored is None:
-            raise Refused(self._line, "it contains itself")
+            raise YamlRefused(self._line, "it contains itself")
         value, origin = anchored
         for key, child in _children(value):
             self._copy_lines(child, (*origin, key), (*path, key))
@@ -206,3 +210,7 @@ def _children(value: Any) -> Iterator[tuple[str | int, Any]]:
         yield from value.items()
     elif isinstance(value, list):
         yield from enumerate(value)
+
+
+# Former names, which are released.
+Refused = YamlRefused

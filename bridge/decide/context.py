@@ -17,7 +17,7 @@ from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 
-STATE_IS_LOST = "the Docker config that records pauses and approvals is gone"
+STATE_LOST_MESSAGE = "the Docker config that records pauses and approvals is gone"
 
 
 @dataclass(frozen=True)
@@ -46,10 +46,12 @@ class Context:
         return self.desired.rollout
 
     @cached_property
-    def mirrors(self) -> tuple[SecretVersion, ...]:
+    def own_versions(self) -> tuple[SecretVersion, ...]:
         """The versions that this bridge created, including those of unconfigured secrets."""
         instance = self.instance
-        return tuple(version for version in self.swarm.mirrors if version.instance == instance)
+        return tuple(version for version in self.swarm.versions if version.instance == instance)
+
+    mirrors = property(lambda self: self.own_versions)  # released name
 
     @property
     def has_lost_state(self) -> bool:
@@ -57,27 +59,31 @@ class Context:
         return self.swarm.has_lost_state(self.instance)
 
     @cached_property
-    def rolled_at(self) -> Mapping[str, float]:
+    def last_update_by_service(self) -> Mapping[str, float]:
         """The time of this process's latest update of each service, by service id."""
         sent: dict[str, float] = {}
         for (service_id, _), times in self.memory.rolls.items():
             sent[service_id] = max(times[-1], sent.get(service_id, times[-1]))
         return sent
 
+    rolled_at = property(lambda self: self.last_update_by_service)  # released name
+
     @cached_property
-    def unmapped(self) -> dict[str, list[SecretVersion]]:
+    def unconfigured_versions(self) -> dict[str, list[SecretVersion]]:
         """This bridge's versions of secrets that left the configuration, by secret name."""
         configured = {secret.name for secret in self.desired.secrets}
         by_name: dict[str, list[SecretVersion]] = {}
-        for version in self.mirrors:
+        for version in self.own_versions:
             if version.secret not in configured:
                 by_name.setdefault(version.secret, []).append(version)
         return by_name
 
+    unmapped = property(lambda self: self.unconfigured_versions)  # released name
+
     @cached_property
     def hand_made(self) -> tuple[HandMadeSecret, ...]:
         """The hand-made Docker secrets that may hold a former value of any secret."""
-        return tuple(find_hand_made(self.desired.secrets, self.unmapped, self.swarm))
+        return tuple(find_hand_made(self.desired.secrets, self.unconfigured_versions, self.swarm))
 
     @cached_property
     def _hand_made_by_source(self) -> Mapping[Source, tuple[HandMadeSecret, ...]]:
@@ -123,7 +129,7 @@ def backoffs_of(chain: Chain, context: Context) -> list[Backoff]:
     return [backoff for action in chain if (backoff := backoff_of(action, context))]
 
 
-def trying_again(name: str, service: str, backoff: Backoff) -> Hold:
+def backoff_hold(name: str, service: str, backoff: Backoff) -> Hold:
     """Return the hold that reports a backoff.
 
     Args:
@@ -138,3 +144,7 @@ def trying_again(name: str, service: str, backoff: Backoff) -> Hold:
         until=backoff.until,
         waits=backoff.passes,
     )
+
+
+# Former names, which are released.
+trying_again = backoff_hold

@@ -29,20 +29,20 @@ class Decision:
     ending: bool = False
     wake_by_secret: tuple[tuple[str, float], ...] = field(default=(), compare=False)
 
-    def about(self, secret: str) -> Decision:
+    def for_secret(self, secret: str) -> Decision:
         """Return the decision with all its wakeup times assigned to one secret."""
         if not self.wake:
             return self
         return replace(self, wake_by_secret=tuple((secret, at) for at in self.wake))
 
     def __add__(self, other: Decision) -> Decision:
-        return self if other is NOTHING else total((self, other))
+        return self if other is EMPTY_DECISION else merge_decisions((self, other))
 
 
-NOTHING = Decision()
+EMPTY_DECISION = Decision()
 
 
-def total(decisions: Iterable[Decision]) -> Decision:
+def merge_decisions(decisions: Iterable[Decision]) -> Decision:
     """Return the sum of many decisions in linear time; repeated ``+`` would be quadratic."""
     decisions = tuple(decisions)
     return Decision(
@@ -55,6 +55,11 @@ def total(decisions: Iterable[Decision]) -> Decision:
     )
 
 
-def one_by_one(*actions: Action | None) -> tuple[Chain, ...]:
+def independent_chains(*actions: Action | None) -> tuple[Chain, ...]:
     """Return a chain for each action, since none depends on another; None is left out."""
     return tuple((action,) for action in actions if action is not None)
+
+
+# Former names, which are released.
+total = merge_decisions
+one_by_one = independent_chains

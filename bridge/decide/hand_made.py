@@ -18,7 +18,7 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.hand_made import listed_names, write_names
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, hand_made_in_use
 from bridge.model.versions.labels import HAND_MADE
@@ -61,16 +61,18 @@ def find_hand_made(
             )
 
     for name, versions in unmapped.items():
-        if swarm.wish_to(Do.FORGET, name):
+        if swarm.pending_request(RequestCommand.FORGET, name):
             continue
         sources = frozenset(version.identity.source for version in versions)
-        for docker_secret in _of_former_entry(versions, swarm):
+        for docker_secret in _hand_made_of_removed_entry(versions, swarm):
             yield HandMadeSecret(
                 secret=name, entry=None, docker_secret=docker_secret, sources=sources
             )
 
 
-def _of_former_entry(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[DockerSecret]:
+def _hand_made_of_removed_entry(
+    versions: Sequence[SecretVersion], swarm: SwarmView
+) -> list[DockerSecret]:
     names: set[str] = set()
     for version in versions:
         names.update(_usual_names(version), listed_names(version))
@@ -81,7 +83,7 @@ def _usual_names(version: SecretVersion) -> list[str]:
     return [version.secret, *(name_of_file(version.secret, file) for file in version.files)]
 
 
-def name_marks(
+def record_hand_made_names(
     versions: Sequence[SecretVersion], hand_made: Sequence[HandMadeSecret]
 ) -> Iterator[Annotate]:
     """Store on a secret's newest version the names that it would lose with its entry."""
@@ -97,4 +99,4 @@ def name_marks(
     if not names.issubset(listed_names(newest)):
         why = f"it records that the hand-made {', '.join(sorted(names))} may have a former value"
         put = {HAND_MADE: write_names(names)}
-        yield Annotate.on(newest, reason=Reason.HAND_MADE_IN_USE, why=why, put=put)
+        yield Annotate.for_version(newest, reason=Reason.HAND_MADE_IN_USE, why=why, put=put)

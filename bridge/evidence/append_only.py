@@ -11,10 +11,10 @@ from typing import Any
 from bridge.evidence.log_files import is_compressed, open_log
 
 _MODE = 0o640
-_TAIL = 1 << 20
+_TAIL_BYTES = 1 << 20
 
 
-class AppendOnly:
+class AppendOnlyFile:
     """The evidence file. It is opened for each line, so it may be rotated at any time.
 
     Args:
@@ -119,10 +119,10 @@ def _last_lines(file: Path) -> list[bytes]:
     """
     with open_log(file) as stream:
         if not is_compressed(file):
-            stream.seek(max(0, os.fstat(stream.fileno()).st_size - _TAIL))
+            stream.seek(max(0, os.fstat(stream.fileno()).st_size - _TAIL_BYTES))
         end = b""
-        while block := stream.read(_TAIL):
-            end = (end + block)[-_TAIL:]
+        while block := stream.read(_TAIL_BYTES):
+            end = (end + block)[-_TAIL_BYTES:]
         return end.split(b"\n")
 
 
@@ -134,3 +134,7 @@ def _records(lines: list[bytes]) -> list[dict[str, Any]]:
             if isinstance(parsed, dict):
                 records.append(parsed)
     return records
+
+
+# Former names, which are released.
+AppendOnly = AppendOnlyFile

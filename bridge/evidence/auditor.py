@@ -18,31 +18,37 @@ from math import inf
 from typing import Protocol
 
 from bridge.errors import BridgeError
-from bridge.evidence.append_only import AppendOnly
-from bridge.evidence.chain import SIGNED, Record, canonical, hash_of, head_after, linked
+from bridge.evidence.append_only import AppendOnlyFile
+from bridge.evidence.chain import SIGNATURE_ACT, Record, canonical, hash_of, head_after, next_record
 from bridge.evidence.drift import DriftRecorder
-from bridge.evidence.ends import stuck_leases
 from bridge.evidence.forks import STATE_LOST, spans_cycles, time_of
-from bridge.evidence.records import Author, Body, acts_of, asked, failed_revocation
+from bridge.evidence.invalidation import stuck_leases
+from bridge.evidence.records import (
+    Author,
+    RecordBody,
+    failed_revocation,
+    new_request_records,
+    records_of_outcome,
+)
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome
-from bridge.model.cycle.plan import Plan, is_written, keeps_alive
+from bridge.model.cycle.plan import Plan, has_writes_besides_renewals, only_keeps_credentials_valid
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.runtime.logs import Log
 
-MOST_PENDING = 10_000
+MAX_PENDING_RECORDS = 10_000
 """Most records that wait for a full disk; beyond that, the oldest are only in the log."""
 
-MOST_OFFERED = 100
+MAX_REMEMBERED_HEADS = 100
 """Most heads that are remembered as possibly written to the swarm by this bridge."""
 
-RETRY = 5.0
+WRITE_RETRY_SECONDS = 5.0
 """Seconds before another attempt to write a record to the file."""
 
 
@@ -52,7 +58,7 @@ SIGN_RETRY = 60.0
 The cycle waits for the answer, for up to 10 s if Vault hangs.
 """
 
-_END_IS_LOST = "the state config was lost or is out of date, so the chain's end is not known"
+_TAIL_IS_LOST = "the state config was lost or is out of date, so the chain's end is not known"
 
 
 class Signer(Protocol):
@@ -63,7 +69,7 @@ class Signer(Protocol):
 
 
 @dataclass(slots=True)
-class Unwritten:
+class PendingEvidence:
     """The chain's state that only this process knows; the next auditor inherits it on a reload.
 
     Attributes:
@@ -76,8 +82,8 @@ class Unwritten:
 
     instance: str = ""
     head: AuditHead | None = None
-    lines: deque[bytes] = field(default_factory=lambda: deque(maxlen=MOST_PENDING))
-    offered: deque[str] = field(default_factory=lambda: deque(maxlen=MOST_OFFERED))
+    lines: deque[bytes] = field(default_factory=lambda: deque(maxlen=MAX_PENDING_RECORDS))
+    offered: deque[str] = field(default_factory=lambda: deque(maxlen=MAX_REMEMBERED_HEADS))
     trouble: str = ""
 
 
@@ -102,7 +108,7 @@ class Auditor:
         signer: Signer | None,
         log: Log,
         clock: Callable[[], float],
-        unwritten: Unwritten | None = None,
+        unwritten: PendingEvidence | None = None,
     ) -> None:
         self._settings = settings
         self._author = author
@@ -111,15 +117,15 @@ class Auditor:
         self._log = log
         self._clock = clock
         self._drift = DriftRecorder(author, clock)
-        self._file = AppendOnly(settings.file) if settings and settings.file else None
+        self._file = AppendOnlyFile(settings.file) if settings and settings.file else None
         self._head: AuditHead | None = None
         self._written: AuditHead | None = None
-        self._unwritten = unwritten or Unwritten()
+        self._unwritten = unwritten or PendingEvidence()
         if self._unwritten.instance != author.instance:
             self._unwritten.instance, self._unwritten.head = author.instance, None
             self._unwritten.offered.clear()
         self._introduced = self._held = False
-        self._end_is_lost = False
+        self._is_tail_lost = False
         self._world: World | None = None
         self._unsigned_since: float | None = None
         self._signing_failed = ""
@@ -127,36 +133,46 @@ class Auditor:
         self._stuck_ids: set[str] = set()
 
     @property
-    def blocked(self) -> str:
+    def blocking_reason(self) -> str:
         """The reason why no action may begin; empty if actions may begin."""
         holds = self._settings is not None and self._settings.hold
         return self._unwritten.trouble if holds else ""
 
-    @property
-    def stops(self) -> bool:
-        """Whether the cycle must stop, since a record could not be written after ``begin``.
+    blocked = blocking_reason  # released name
 
-        If records could not be written before ``begin`` either, only renewals run, and they
+    @property
+    def must_stop_cycle(self) -> bool:
+        """Whether the cycle must stop, since a record could not be written after ``begin_cycle``.
+
+        If records could not be written before ``begin_cycle`` either, only renewals run, and they
         continue.
         """
-        return bool(self.blocked) and not self._held
+        return bool(self.blocking_reason) and not self._held
 
-    def forget(self) -> None:
+    stops = must_stop_cycle  # released name
+
+    def reset_to_swarm_head(self) -> None:
         """Continue from the head in the swarm, since another bridge may have led in between."""
         self._head = self._written = self._world = None
         self._introduced = False
-        self._drift.forget()
+        self._drift.reset()
 
-    def begin(self, world: World, plan: Plan) -> Plan:
+    forget = reset_to_swarm_head  # released name
+
+    def begin_cycle(self, world: World, plan: Plan) -> Plan:
         """Start a cycle with ``observe``; return the part of the plan that may be carried out."""
         self.observe(world)
         if self._settings is None:
             return plan
-        if is_written(plan):
-            self._introduce()
+        if has_writes_besides_renewals(plan):
+            self._record_leadership()
         self._record_stuck_leases(plan, world)
-        self._held = bool(self.blocked)
-        return held_back(plan, self.blocked, self._clock()) if self._held else plan
+        self._held = bool(self.blocking_reason)
+        return (
+            plan_while_unwritable(plan, self.blocking_reason, self._clock()) if self._held else plan
+        )
+
+    begin = begin_cycle  # released name
 
     def observe(self, world: World) -> None:
         """Record operators' requests, and others' changes, since the previous observation."""
@@ -168,27 +184,32 @@ class Auditor:
         self._flush()
         for body in self._bodies_since(former, world):
             self._record(body)
-        if self._end_is_lost:
-            self._introduce()  # even if idle: the head that this cycle stores would hide the loss
+        if self._is_tail_lost:
+            # even if idle: the head that this cycle stores would hide the loss
+            self._record_leadership()
 
-    def tell(self, outcome: Outcome) -> None:
+    def record_outcome(self, outcome: Outcome) -> None:
         """Record an action's outcome, before the next action begins."""
         if self._settings is None or self._world is None or self._head is None:
             return
-        self._drift.know(outcome)
-        for body in acts_of(outcome, self._author, self._world, self._clock()):
+        self._drift.note_own_rollout(outcome)
+        for body in records_of_outcome(outcome, self._author, self._world, self._clock()):
             self._record(body)
 
-    def end(self) -> None:
+    tell = record_outcome  # released name
+
+    def finish_cycle(self) -> None:
         """Finish a cycle: sign the chain if that is due, and write a changed head to the swarm."""
         if self._settings is None:
             self._lift_hold()
         if self._head is None or self._world is None:
             return
         self._sign()
-        head = replace(self._head, trouble=self._unwritten.trouble, holds=bool(self.blocked))
+        head = replace(
+            self._head, trouble=self._unwritten.trouble, holds=bool(self.blocking_reason)
+        )
         stored = self._world.swarm.audit or AuditHead()
-        is_stored = head == self._written and moment(stored.at) >= moment(head.at)
+        is_stored = head == self._written and parse_seconds(stored.at) >= parse_seconds(head.at)
         if is_stored or not self._world.swarm.has_state:
             return
         if not head.seq and not head.trouble:
@@ -199,6 +220,8 @@ class Auditor:
         except BridgeError:
             return  # the next cycle writes it
         self._written = head
+
+    end = finish_cycle  # released name
 
     def _lift_hold(self) -> None:
         """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
@@ -211,14 +234,14 @@ class Auditor:
 
     # --- the chain -------------------------------------------------------------------------------
 
-    def _bodies_since(self, former: World | None, world: World) -> Iterator[Body]:
+    def _bodies_since(self, former: World | None, world: World) -> Iterator[RecordBody]:
         since = self._head.at if self._head else ""
         before = former.swarm if former else None
-        yield from asked(self._author, before, world.swarm, self._clock(), since)
-        yield from self._drift.look(before, world.swarm, since)
+        yield from new_request_records(self._author, before, world.swarm, self._clock(), since)
+        yield from self._drift.changes_by_others(before, world.swarm, since)
 
     def _record_stuck_leases(self, plan: Plan, world: World) -> None:
-        self._stuck_ids.intersection_update(world.swarm.mirror_by_id)
+        self._stuck_ids.intersection_update(world.swarm.version_by_id)
         for version, message in stuck_leases(plan, world, self._clock()):
             if version.id not in self._stuck_ids:
                 self._stuck_ids.add(version.id)
@@ -229,17 +252,17 @@ class Auditor:
         self._written = swarm.audit
         swarm_head = swarm.audit or AuditHead()
         own_head = self._unwritten.head
-        self._end_is_lost = swarm_head.lost or swarm.has_lost_state(self._author.instance)
+        self._is_tail_lost = swarm_head.lost or swarm.has_lost_state(self._author.instance)
         # If the swarm's head is one of ours, no other bridge has recorded anything since, and our
         # records after it still count. Otherwise the swarm's head wins, unless it is lost.
-        keeps_own = self._end_is_lost or swarm_head.hash in self._unwritten.offered
+        keeps_own = self._is_tail_lost or swarm_head.hash in self._unwritten.offered
         if own_head is None or not keeps_own:
             own_head = swarm_head
         self._unwritten.offered.append(swarm_head.hash)
         self._head = replace(own_head, trouble="", holds=False, lost=False)
         if self._file:
             tail = self._file.tail()
-            self._end_is_lost |= _is_outdated(swarm_head, tail, self._author.instance)
+            self._is_tail_lost |= _is_outdated(swarm_head, tail, self._author.instance)
             if tail or not self._file.has_unreadable_rotation:
                 self._compare_with_file(tail, self._head, waited=bool(swarm_head.trouble))
         self._unwritten.head = self._head
@@ -264,7 +287,7 @@ class Auditor:
             intact = hash_of(last) == last["hash"] and last.get("instance") == self._author.instance
         except (KeyError, ValueError, TypeError):
             return
-        if intact and self._end_is_lost and time_of(last) >= moment(head.at):
+        if intact and self._is_tail_lost and time_of(last) >= parse_seconds(head.at):
             self._head = head_after(last, replace(head, signed=0))  # the latest record that it has
         elif intact and seq > head.seq and not _ends_on_branch(tail, head):
             self._head = head_after(last, head)  # the bridge was killed before writing the head
@@ -284,17 +307,17 @@ class Auditor:
             f" {self._head.seq}: {cause}",
         )
 
-    def _introduce(self) -> None:
+    def _record_leadership(self) -> None:
         """Begin this bridge's part of the chain, before its first record."""
         if not self._introduced:
             self._introduced = True
-            loss = {STATE_LOST: True, "message": _END_IS_LOST} if self._end_is_lost else {}
+            loss = {STATE_LOST: True, "message": _TAIL_IS_LOST} if self._is_tail_lost else {}
             self._record(self._author.body(self._clock(), str(Event.LEADS), **loss))
 
-    def _record(self, body: Body) -> None:
-        self._introduce()
+    def _record(self, body: RecordBody) -> None:
+        self._record_leadership()
         assert self._head  # noqa: S101 - it is known before anything is recorded
-        record = linked(body, self._head)
+        record = next_record(body, self._head)
         self._head = self._unwritten.head = head_after(record, self._head)
         if self._unsigned_since is None:
             self._unsigned_since = self._clock()
@@ -350,7 +373,7 @@ class Auditor:
         self._sign_from = min(self._sign_from, now + SIGN_RETRY)
         if now < self._sign_from:
             return
-        self._introduce()
+        self._record_leadership()
         try:
             signature = signer.sign(transit, self._head.hash)
         except BridgeError as error:
@@ -361,7 +384,7 @@ class Auditor:
             return
         self._signing_failed = ""
         key = f"{transit.mount}/{transit.key}"
-        body = self._author.body(self._clock(), SIGNED, key=key, signature=signature)
+        body = self._author.body(self._clock(), SIGNATURE_ACT, key=key, signature=signature)
         self._record(body)
         self._unsigned_since = None
 
@@ -377,7 +400,7 @@ def _is_outdated(head: AuditHead, tail: Sequence[Record], instance: str) -> bool
         if record.get("instance") != instance:
             continue
         seq = record.get("seq")
-        if not isinstance(seq, int) or seq <= head.seq or time_of(record) < moment(head.at):
+        if not isinstance(seq, int) or seq <= head.seq or time_of(record) < parse_seconds(head.at):
             break
         later.append(record)
     numbers = {record["seq"] for record in later}
@@ -403,18 +426,28 @@ def _ends_on_branch(tail: Sequence[Record], head: AuditHead) -> bool:
             expected_hash = record.get("previous")
             if record.get("seq") == head.seq + 1:
                 return bool(expected_hash != head.hash)
-    return time_of(tail[0]) < moment(head.at)  # after a loss, older records may have higher numbers
+    # after a loss, older records may have higher numbers
+    return time_of(tail[0]) < parse_seconds(head.at)
 
 
-def held_back(plan: Plan, message: str, now: float) -> Plan:
+def plan_while_unwritable(plan: Plan, message: str, now: float) -> Plan:
     """Reduce a plan to the chains that keep leases alive, for while no record can be written."""
-    renewals = tuple(chain for chain in plan.chains if keeps_alive(chain))
+    renewals = tuple(chain for chain in plan.chains if only_keeps_credentials_valid(chain))
     hold = Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=message)
     already_held = any(h.reason == hold.reason for h in plan.holds)
-    wake = now + RETRY if plan.wake_at is None else min(plan.wake_at, now + RETRY)
+    wake = (
+        now + WRITE_RETRY_SECONDS
+        if plan.wake_at is None
+        else min(plan.wake_at, now + WRITE_RETRY_SECONDS)
+    )
     return replace(
         plan,
         chains=renewals,
         holds=plan.holds if already_held else (*plan.holds, hold),
         wake_at=wake,
     )
+
+
+# Former names, which are released.
+Unwritten = PendingEvidence
+held_back = plan_while_unwritable

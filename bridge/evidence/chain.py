@@ -15,12 +15,18 @@ from typing import Any
 import rfc8785
 
 from bridge.errors import BridgeError, Exit
-from bridge.evidence.forks import LostEnd, Placed, in_written_order, lost_ends, parted
-from bridge.model.stored.audit_head import START, AuditHead
+from bridge.evidence.forks import (
+    LocatedRecord,
+    LostTail,
+    in_written_order,
+    lost_tails,
+    split_chain_and_branches,
+)
+from bridge.model.stored.audit_head import FIRST_PREVIOUS_HASH, AuditHead
 
 Record = Mapping[str, Any]
 
-SIGNED = "signed"
+SIGNATURE_ACT = "signed"
 """The ``act`` of a record that holds a signature of the previous record's hash."""
 
 
@@ -39,7 +45,7 @@ def hash_of(record: Record) -> str:
     return hashlib.sha256(canonical(content)).hexdigest()
 
 
-def linked(body: Record, head: AuditHead) -> dict[str, Any]:
+def next_record(body: Record, head: AuditHead) -> dict[str, Any]:
     """Return a record that follows the head of a chain.
 
     Characters that are not valid Unicode, which an operator's terminal may send, become ``?``.
@@ -62,7 +68,7 @@ def _as_unicode(value: Any) -> Any:
 
 def head_after(record: Record, head: AuditHead) -> AuditHead:
     """Return the head of a chain that ends with a record."""
-    signed = int(record["seq"]) if record.get("act") == SIGNED else head.signed
+    signed = int(record["seq"]) if record.get("act") == SIGNATURE_ACT else head.signed
     return replace(
         head,
         seq=int(record["seq"]),
@@ -73,7 +79,7 @@ def head_after(record: Record, head: AuditHead) -> AuditHead:
     )
 
 
-class Unread(Enum):
+class UnreadableLine(Enum):
     """The kind of a line that could not be read as a record."""
 
     TEXT = auto()
@@ -97,12 +103,12 @@ class Line:
 
     place: str
     record: Record | None
-    unread: Unread = Unread.DAMAGED
+    unread: UnreadableLine = UnreadableLine.DAMAGED
     after: int = 0
 
 
 @dataclass(frozen=True, slots=True)
-class Fault:
+class ChainFault:
     """A sign that the evidence differs from the records as they were written.
 
     Attributes:
@@ -117,7 +123,7 @@ class Fault:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Verdict:
+class ChainVerdict:
     """The result of a verification.
 
     Attributes:
@@ -131,20 +137,20 @@ class Verdict:
     """
 
     records: tuple[Record, ...]
-    faults: tuple[Fault, ...]
+    faults: tuple[ChainFault, ...]
     notes: tuple[str, ...] = ()
     signed: int = 0
     unverified: tuple[str, ...] = ()
-    losses: tuple[LostEnd, ...] = ()
+    losses: tuple[LostTail, ...] = ()
 
     @property
     def lacks_a_check(self) -> bool:
         """Whether anything is unverified for another cause than a lost end."""
         return not {loss.message for loss in self.losses}.issuperset(self.unverified)
 
-    def for_period(self, since: float | None, until: float | None) -> Verdict:
+    def for_period(self, since: float | None, until: float | None) -> ChainVerdict:
         """Return the verdict with each loss outside a period as a note. Faults always count."""
-        outside = [loss.message for loss in self.losses if not loss.touches(since, until)]
+        outside = [loss.message for loss in self.losses if not loss.overlaps(since, until)]
         return replace(
             self,
             unverified=tuple(gap for gap in self.unverified if gap not in outside),
@@ -154,7 +160,7 @@ class Verdict:
 
 @dataclass(slots=True)
 class _Findings:
-    faults: list[Fault] = field(default_factory=list)
+    faults: list[ChainFault] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     unverified: list[str] = field(default_factory=list)
     changed: set[int] = field(default_factory=set)
@@ -164,7 +170,7 @@ class _Findings:
         return id(record) not in self.changed
 
     def fault(self, location: str, message: str) -> None:
-        self.faults.append(Fault(location, message))
+        self.faults.append(ChainFault(location, message))
 
 
 class Unverifiable(BridgeError):
@@ -173,7 +179,7 @@ class Unverifiable(BridgeError):
     exit_code = Exit.UNREACHABLE
 
 
-Check = Callable[[str, str], str]
+SignatureCheck = Callable[[str, str], str]
 """Takes a hash and its signature; returns why the signature is invalid, or an empty string.
 
 It may raise ``Unverifiable``.
@@ -185,9 +191,9 @@ def verify(
     head: AuditHead | None = None,
     *,
     partial: bool = False,
-    check: Check | None = None,
+    check: SignatureCheck | None = None,
     key: str | None = None,
-) -> Verdict:
+) -> ChainVerdict:
     """Verify a chain of records.
 
     1. Each record's hash matches its content. Otherwise it was changed.
@@ -208,15 +214,15 @@ def verify(
     """
     findings = _Findings()
     lines = list(lines)
-    placed = _sorted_records(lines, findings)
-    _judge_unread(lines, placed[-1][1]["seq"] if placed else 0, head, findings)
-    chain, branches = parted(placed, head, findings.is_intact, partial=partial)
+    located = _sorted_records(lines, findings)
+    _report_unreadable_lines(lines, located[-1][1]["seq"] if located else 0, head, findings)
+    chain, branches = split_chain_and_branches(located, head, findings.is_intact, partial=partial)
     before: Record | None = None
     for location, record in chain:
         _check_link(location, record, before, findings, partial=partial)
         before = record
     _check_branches(branches, check, key, findings)
-    losses, killed = lost_ends(chain, branches, head)
+    losses, killed = lost_tails(chain, branches, head)
     for location, record in killed:
         findings.notes.append(
             f"{location}: record {record['seq']} is beside the chain: the bridge on"
@@ -224,11 +230,11 @@ def verify(
             " after a crash; nothing vouches for it"
         )
     _check_head(chain, head, findings)
-    if not placed and not findings.faults:
+    if not located and not findings.faults:
         findings.fault("the input", "it has no record, so nothing was verified")
     signed = _check_signatures(chain, check, key, findings)
-    return Verdict(
-        records=in_written_order(placed),
+    return ChainVerdict(
+        records=in_written_order(located),
         faults=tuple(findings.faults),
         notes=tuple(findings.notes),
         signed=signed,
@@ -239,7 +245,7 @@ def verify(
 
 def _sorted_records(lines: Iterable[Line], findings: _Findings) -> list[tuple[str, Record]]:
     """Return the records by number, each once."""
-    placed: list[tuple[str, Record]] = []
+    located: list[tuple[str, Record]] = []
     hashes = set[str]()
     for line in lines:
         record = line.record
@@ -254,23 +260,23 @@ def _sorted_records(lines: Iterable[Line], findings: _Findings) -> list[tuple[st
         elif record_hash in hashes:
             continue  # the same record from a file and from the log
         hashes.add(record_hash)
-        placed.append((line.place, record))
-    return sorted(placed, key=lambda entry: entry[1]["seq"])
+        located.append((line.place, record))
+    return sorted(located, key=lambda entry: entry[1]["seq"])
 
 
-def _judge_unread(
+def _report_unreadable_lines(
     lines: Iterable[Line], last: int, head: AuditHead | None, findings: _Findings
 ) -> None:
     """Report the lines that are not records, given the number of the last record."""
     end_is_known = head is not None and head.seq > 0
     for line in (line for line in lines if line.record is None):
-        if line.unread == Unread.UNKNOWN:
+        if line.unread == UnreadableLine.UNKNOWN:
             findings.fault(
                 line.place,
                 "not understood, so not verified: give the audit file or the JSON log as the bridge"
                 " wrote it, or extract one record per line with `jq -c`",
             )
-        elif line.unread == Unread.DAMAGED and line.after >= last and not end_is_known:
+        elif line.unread == UnreadableLine.DAMAGED and line.after >= last and not end_is_known:
             findings.fault(
                 line.place, "not understood, and no record follows: the end may be damaged"
             )
@@ -294,9 +300,15 @@ _CHANGED = "record {} was changed: its hash is not that of its content"
 
 
 def _check_branches(
-    branches: Sequence[Placed], check: Check | None, key: str | None, findings: _Findings
+    branches: Sequence[LocatedRecord],
+    check: SignatureCheck | None,
+    key: str | None,
+    findings: _Findings,
 ) -> None:
-    """Check the hashes and signatures beside the chain; ``parted`` has checked the links."""
+    """Check the hashes and signatures beside the chain.
+
+    ``split_chain_and_branches`` has checked the links.
+    """
     for location, record in branches:
         if not findings.is_intact(record):
             findings.fault(location, _CHANGED.format(record["seq"]))
@@ -326,7 +338,7 @@ def _check_link(
     elif seq > last + 1:
         hint = "" if before else ": name the files before this one, too, or use `--partial`"
         findings.fault(location, f"{_range(last + 1, seq - 1)} missing before this line{hint}")
-    elif record.get("previous") != (before.get("hash") if before else START):
+    elif record.get("previous") != (before.get("hash") if before else FIRST_PREVIOUS_HASH):
         predecessor = f"record {last}" if before else "the start of a chain"
         findings.fault(
             location, f"record {seq} does not follow {predecessor}: one of the two was exchanged"
@@ -338,15 +350,15 @@ def _range(first: int, last: int) -> str:
 
 
 def _check_head(
-    placed: Sequence[tuple[str, Record]], head: AuditHead | None, findings: _Findings
+    located: Sequence[tuple[str, Record]], head: AuditHead | None, findings: _Findings
 ) -> None:
     """Compare the end of the chain with the head in the swarm."""
     if head is None or not head.seq:
         return
-    if not placed:
+    if not located:
         findings.fault("the end", f"{_range(1, head.seq)} missing: the swarm knows of {head.seq}")
         return
-    location, last = placed[-1]
+    location, last = located[-1]
     if last["seq"] < head.seq:
         missing = _range(last["seq"] + 1, head.seq)
         cause = (
@@ -357,7 +369,7 @@ def _check_head(
             cause = f"the log has them, and the file does not yet: {head.trouble}"
         findings.fault(location, f"{missing} missing after this line: {cause}")
         return
-    at_head = [(where, record) for where, record in placed if record["seq"] == head.seq]
+    at_head = [(where, record) for where, record in located if record["seq"] == head.seq]
     if all(record.get("hash") != head.hash for _, record in at_head):
         where = at_head[0][0] if at_head else location
         findings.fault(where, f"record {head.seq} is not the one that the swarm names")
@@ -367,10 +379,15 @@ def _check_head(
 
 
 def _check_signatures(
-    placed: Sequence[tuple[str, Record]], check: Check | None, key: str | None, findings: _Findings
+    located: Sequence[tuple[str, Record]],
+    check: SignatureCheck | None,
+    key: str | None,
+    findings: _Findings,
 ) -> int:
     """Verify the signatures; return the number of the last record that one covers."""
-    signatures = [(location, record) for location, record in placed if record.get("act") == SIGNED]
+    signatures = [
+        (location, record) for location, record in located if record.get("act") == SIGNATURE_ACT
+    ]
     if check is None:
         if signatures:
             findings.notes.append(f"{len(signatures)} signatures were not verified")
@@ -397,7 +414,7 @@ def _check_signatures(
     return signed
 
 
-def _signature_problem(record: Record, check: Check, key: str | None) -> str:
+def _signature_problem(record: Record, check: SignatureCheck, key: str | None) -> str:
     problem = check(str(record.get("previous")), str(record.get("signature", "")))
     if problem and key is not None and record.get("key", key) != key:
         raise Unverifiable(
@@ -405,3 +422,11 @@ def _signature_problem(record: Record, check: Check, key: str | None) -> str:
             hint="give the public keys of both with `--public-key`",
         )
     return problem
+
+
+# Former names, which are released.
+parted = split_chain_and_branches
+linked = next_record
+Unread = UnreadableLine
+Fault = ChainFault
+Verdict = ChainVerdict

@@ -14,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from bridge.evidence.records import Author, Body, tasks_of
+from bridge.evidence.records import Author, RecordBody, task_counts_by_node
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.rollout import ROLLED_BACK
@@ -24,11 +24,11 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import known_moment, moment, timestamp
+from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timestamp
 
 BY_OTHERS: Mapping[str, object] = {"kind": "others"}
 
-_Held = Mapping[str, SecretVersion]
+_VersionsBySecret = Mapping[str, SecretVersion]
 """The version that a service has of each secret, by the secret's name."""
 
 
@@ -56,13 +56,15 @@ class DriftRecorder:
         self._may_have_sent: dict[tuple[str, str], bool] = {}  # by service id and version id
         self._moving: dict[tuple[str, str], str] = {}
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Drop all tracked state, since another bridge may have led in between."""
         self._own_rolls.clear()
         self._may_have_sent.clear()
         self._moving.clear()
 
-    def know(self, outcome: Outcome) -> None:
+    forget = reset  # released name
+
+    def note_own_rollout(self, outcome: Outcome) -> None:
         """Note a rollout by this bridge, which has its own record and is not drift."""
         action = outcome.action
         if not isinstance(action, RollService):
@@ -76,7 +78,11 @@ class DriftRecorder:
             own_rolls = self._own_rolls.setdefault(action.service_id, {})
             own_rolls |= {swap.secret: swap.to_id for swap in action.swaps}
 
-    def look(self, former: SwarmView | None, view: SwarmView, since: str) -> Iterator[Body]:
+    know = note_own_rollout  # released name
+
+    def changes_by_others(
+        self, former: SwarmView | None, view: SwarmView, since: str
+    ) -> Iterator[RecordBody]:
         """Yield record bodies for the changes that others made since the previous view.
 
         Args:
@@ -84,8 +90,8 @@ class DriftRecorder:
             since: Without a previous view, the time of the last record, RFC 3339; empty if there is
                 no record.
         """
-        yield from self._arrivals(view)
-        last = known_moment(since)
+        yield from self._convergence_records(view)
+        last = parse_seconds_or_none(since)
         if former:
             for move in _moves_between(former, view, self._author.instance, self._own_rolls):
                 if not self._is_late_rollout(move):
@@ -100,6 +106,8 @@ class DriftRecorder:
                     self._moving[move.service.id, move.secret] = move.to.id
         self._forget_settled_updates(view)
 
+    look = changes_by_others  # released name
+
     def _is_late_rollout(self, move: _Move) -> bool:
         """Return whether a move is a bridge's update whose answer was lost."""
         if move.to is None or not move.to.is_rolling_to(move.service.id):
@@ -110,13 +118,13 @@ class DriftRecorder:
     def _forget_settled_updates(self, view: SwarmView) -> None:
         for service_id, version_id in tuple(self._may_have_sent):
             service = view.service_by_id.get(service_id)
-            is_removed = version_id not in view.mirror_by_id
+            is_removed = version_id not in view.version_by_id
             if service is None or is_removed or version_id in service.secret_ids:
                 del self._may_have_sent[service_id, version_id]
 
-    def _body(self, move: _Move, view: SwarmView, unseen_since: float, *, away: bool) -> Body:
+    def _body(self, move: _Move, view: SwarmView, unseen_since: float, *, away: bool) -> RecordBody:
         service, to, left = move.service, move.to, move.left
-        versions = view.mirrors_of(self._author.instance, move.secret)
+        versions = view.versions_of(self._author.instance, move.secret)
         in_use = (m for m in versions if m.id in view.services_by_secret or m == left)
         newest = next(in_use, to or left)
         unused = _is_unused(versions, view)
@@ -138,7 +146,7 @@ class DriftRecorder:
             asked_by=BY_OTHERS,
             unused=unused,
             began=self._update_began(move, unseen_since),
-            tasks=tasks_of(service.name, versions, view) if to else None,
+            tasks=task_counts_by_node(service.name, versions, view) if to else None,
         )
 
     def _update_began(self, move: _Move, unseen_since: float) -> str | None:
@@ -146,15 +154,15 @@ class DriftRecorder:
         started = move.service.update_started
         return timestamp(started) if move.to and unseen_since < started < self._clock() else None
 
-    def _arrivals(self, view: SwarmView) -> Iterator[Body]:
+    def _convergence_records(self, view: SwarmView) -> Iterator[RecordBody]:
         """Yield a record for each service that others moved and that has now converged."""
         for (service_id, secret), to_id in tuple(self._moving.items()):
-            service, to = view.service_by_id.get(service_id), view.mirror_by_id.get(to_id)
+            service, to = view.service_by_id.get(service_id), view.version_by_id.get(to_id)
             if service is None or to is None or to_id not in service.secret_ids:
                 del self._moving[service_id, secret]  # moved again, which gets its own record
             elif not _runs_other_version(service, to, view):
                 del self._moving[service_id, secret]
-                versions = view.mirrors_of(self._author.instance, secret)
+                versions = view.versions_of(self._author.instance, secret)
                 yield self._author.body(
                     self._clock(),
                     str(Event.CONVERGED),
@@ -167,7 +175,7 @@ class DriftRecorder:
                     rotation=to.rotation,
                     docker_secret=to.docker_name,
                     asked_by=BY_OTHERS,
-                    tasks=tasks_of(service.name, versions, view),
+                    tasks=task_counts_by_node(service.name, versions, view),
                 )
 
 
@@ -192,7 +200,7 @@ def _moves_between(
         had = dict(_versions_held(before, former, instance)) if before else {}
         for secret, to_id in rolled_to.items():
             had.pop(secret, None)
-            had |= {secret: view.mirror_by_id[to_id]} if to_id in view.mirror_by_id else {}
+            had |= {secret: view.version_by_id[to_id]} if to_id in view.version_by_id else {}
         yield from _changes(service, had, _versions_held(service, view, instance))
     if any(unread.kind == "service" for unread in view.unread):
         return  # it is not known which services exist
@@ -207,8 +215,8 @@ def _moves_while_away(view: SwarmView, instance: str, since: float) -> Iterator[
     written = {service.id: service for service in view.services if service.written > since}
     own_rolls: defaultdict[str, dict[str, SecretVersion]] = defaultdict(dict)
     rollouts = [
-        (moment(attempt.started), service_id, version)
-        for version in view.mirrors
+        (parse_seconds(attempt.started), service_id, version)
+        for version in view.versions
         if written and version.instance == instance
         for service_id, attempt in VersionHistory(version).attempts.items()
         if attempt.started
@@ -219,7 +227,7 @@ def _moves_while_away(view: SwarmView, instance: str, since: float) -> Iterator[
         yield from _changes(service, own_rolls[service.id], _versions_held(service, view, instance))
 
 
-def _changes(service: Service, had: _Held, has: _Held) -> Iterator[_Move]:
+def _changes(service: Service, had: _VersionsBySecret, has: _VersionsBySecret) -> Iterator[_Move]:
     for secret in sorted(had.keys() | has.keys()):
         left, to = had.get(secret), has.get(secret)
         if left == to or (left and to and left.id == to.id):
@@ -227,8 +235,8 @@ def _changes(service: Service, had: _Held, has: _Held) -> Iterator[_Move]:
         yield _Move(secret, service, left, to)
 
 
-def _versions_held(service: Service, view: SwarmView, instance: str) -> _Held:
-    versions = (view.mirror_by_id.get(secret_id) for secret_id in service.secret_ids)
+def _versions_held(service: Service, view: SwarmView, instance: str) -> _VersionsBySecret:
+    versions = (view.version_by_id.get(secret_id) for secret_id in service.secret_ids)
     return {
         version.secret: version for version in versions if version and version.instance == instance
     }
@@ -236,9 +244,12 @@ def _versions_held(service: Service, view: SwarmView, instance: str) -> _Held:
 
 def _runs_other_version(service: Service, to: SecretVersion, view: SwarmView) -> bool:
     """Return whether a live task of a service has another version of the secret."""
-    others = {m.id for m in view.mirrors_of(to.instance, to.secret) if m.id != to.id}
+    others = {m.id for m in view.versions_of(to.instance, to.secret) if m.id != to.id}
     tasks = view.tasks_by_service.get(service.id, ())
-    return any(task.live and not task.ghost and task.secret_ids & others for task in tasks)
+    return any(
+        task.live and not task.is_stranded_on_lost_node and task.secret_ids & others
+        for task in tasks
+    )
 
 
 def _is_unused(versions: Iterable[SecretVersion], view: SwarmView) -> bool | None:
@@ -256,10 +267,12 @@ def _describe(move: _Move, view: SwarmView, *, away: bool) -> str:
     elif to is None:
         message = f"{name} does not have the secret any more"
     elif left is None:
-        message = f"{name} came with {to.name.spelled()}"
+        message = f"{name} came with {to.name.with_version_word()}"
     else:
         word = "version" if left.name.docker_name else ""
-        message = f"{name} went from {left.name.spelled()} to {to.name.spelled(word)}"
+        message = (
+            f"{name} went from {left.name.with_version_word()} to {to.name.with_version_word(word)}"
+        )
     if exists and left and move.service.update in ROLLED_BACK:
         by_hand = move.service.previous is not None
         message += ": `docker service rollback`" if by_hand else ": Swarm rolled it back"

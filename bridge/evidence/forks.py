@@ -5,7 +5,7 @@ ones, they are left on a branch, and their numbers are used again. There are two
 
 - A bridge was killed before it wrote the head. The branch then has the records of one cycle.
 - The swarm lost the head, or was restored with an old one. The branch can then have any length, and
-  nothing shows whether it was given to its end, or at all. That is a ``LostEnd``.
+  nothing shows whether it was given to its end, or at all. That is a ``LostTail``.
 
 An inserted record looks different: the record whose number it shares is no ``leads``.
 
@@ -28,17 +28,17 @@ from typing import Any
 from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.swarm.view import grouped
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 
 Record = Mapping[str, Any]
 
-Placed = tuple[str, Record]
+LocatedRecord = tuple[str, Record]
 """File and line of a record, and the record."""
 
 STATE_LOST = "state_lost"
 """The field that marks the ``leads`` of a bridge that could not know the last record."""
 
-_MOST_TIPS = 20
+_MAX_TIPS = 20
 """Most tips that are tried as the end of the chain."""
 
 _LONGEST_CYCLE = 600.0
@@ -54,16 +54,16 @@ _FINISHED_BY: Mapping[str, str] = {
 
 
 @dataclass(frozen=True, slots=True)
-class LostEnd:
+class LostTail:
     """A time whose records are not known to be complete, in seconds since the epoch."""
 
-    begin: float
-    end: float
+    begin_at: float
+    end_at: float
     message: str
 
-    def touches(self, since: float | None, until: float | None) -> bool:
+    def overlaps(self, since: float | None, until: float | None) -> bool:
         """Return whether it overlaps a period; None leaves that side open."""
-        return (since is None or since <= self.end) and (until is None or self.begin < until)
+        return (since is None or since <= self.end_at) and (until is None or self.begin_at < until)
 
 
 def spans_cycles(records: Iterable[Record]) -> bool:
@@ -88,15 +88,15 @@ def spans_cycles(records: Iterable[Record]) -> bool:
 
 def time_of(record: Record) -> float:
     """Return a record's time in seconds since the epoch; 0 if it has none."""
-    return moment(str(record.get("at", "")))
+    return parse_seconds(str(record.get("at", "")))
 
 
-def _leads(record: Record) -> bool:
+def _is_leads_record(record: Record) -> bool:
     return record.get("act") == Event.LEADS
 
 
 def _reports_loss(record: Record) -> bool:
-    return _leads(record) and bool(record.get(STATE_LOST))
+    return _is_leads_record(record) and bool(record.get(STATE_LOST))
 
 
 def _key(record: Record) -> tuple[str, int]:
@@ -107,19 +107,19 @@ def _previous_key(record: Record) -> tuple[str, int]:
     return str(record.get("previous")), record["seq"] - 1
 
 
-def _may_fork(placed: Sequence[Placed]) -> bool:
-    repeats_a_number = len({record["seq"] for _, record in placed}) < len(placed)
-    return repeats_a_number or any(_reports_loss(record) for _, record in placed)
+def _may_fork(located: Sequence[LocatedRecord]) -> bool:
+    repeats_a_number = len({record["seq"] for _, record in located}) < len(located)
+    return repeats_a_number or any(_reports_loss(record) for _, record in located)
 
 
-def in_written_order(placed: Sequence[Placed]) -> tuple[Record, ...]:
+def in_written_order(located: Sequence[LocatedRecord]) -> tuple[Record, ...]:
     """Reorder records that are sorted by number: by their links, and between branches by time."""
-    records = [record for _, record in placed]
-    if not _may_fork(placed):
+    records = [record for _, record in located]
+    if not _may_fork(located):
         return tuple(records)
     # Within one second, a bridge that takes over comes after the records of the former leader.
     followers = grouped(
-        (_previous_key(record), (time_of(record), _leads(record), position))
+        (_previous_key(record), (time_of(record), _is_leads_record(record), position))
         for position, record in enumerate(records)
     )
     absent = followers.keys() - map(_key, records)
@@ -133,13 +133,13 @@ def in_written_order(placed: Sequence[Placed]) -> tuple[Record, ...]:
     return tuple(ordered)
 
 
-def parted(
-    placed: Sequence[Placed],
+def split_chain_and_branches(
+    placed: Sequence[LocatedRecord],
     head: AuditHead | None,
     is_intact: Callable[[Record], bool],
     *,
     partial: bool = False,
-) -> tuple[Sequence[Placed], Sequence[Placed]]:
+) -> tuple[Sequence[LocatedRecord], Sequence[LocatedRecord]]:
     """Separate the records of the chain from those on branches.
 
     Args:
@@ -152,35 +152,43 @@ def parted(
     """
     if not _may_fork(placed):
         return placed, ()
-    followers = Counter(_previous_key(record) for _, record in placed if not _leads(record))
+    followers = Counter(
+        _previous_key(record) for _, record in placed if not _is_leads_record(record)
+    )
     if any(count > 1 for count in followers.values()):
         return placed, ()  # a leader writes only one record after each of its own
     for keys in _chains(placed, head, is_intact):
         chain = [entry for entry in placed if _key(entry[1]) in keys]
-        beside = [entry for entry in placed if _key(entry[1]) not in keys]
-        if _are_explained(beside, chain, partial=partial):
-            return chain, beside
+        branch_records = [entry for entry in placed if _key(entry[1]) not in keys]
+        if _leader_changes_explain(branch_records, chain, partial=partial):
+            return chain, branch_records
     return placed, ()
 
 
-def _are_explained(beside: Sequence[Placed], chain: Sequence[Placed], *, partial: bool) -> bool:
+def _leader_changes_explain(
+    branch_records: Sequence[LocatedRecord], chain: Sequence[LocatedRecord], *, partial: bool
+) -> bool:
     """Return whether a change of leader explains each branch."""
-    unexplained = [branch for branch in _branches(beside) if not _successor(branch, chain)]
+    unexplained = [
+        branch
+        for branch in _branches(branch_records)
+        if not _succeeding_leads_record(branch, chain)
+    ]
     if partial and len(unexplained) == 1:
         return _successor_of_oldest(unexplained[0], chain) is not None
     return not unexplained
 
 
 def _chains(
-    placed: Sequence[Placed], head: AuditHead | None, is_intact: Callable[[Record], bool]
+    located: Sequence[LocatedRecord], head: AuditHead | None, is_intact: Callable[[Record], bool]
 ) -> Iterator[set[tuple[str, int]]]:
     """Yield the possible chains as keys, the one with the latest record first."""
-    by_key = {_key(record): record for _, record in placed}
-    by_key |= {_key(record): record for _, record in placed if is_intact(record)}
+    by_key = {_key(record): record for _, record in located}
+    by_key |= {_key(record): record for _, record in located if is_intact(record)}
     followed = set(map(_previous_key, by_key.values()))
     tips = sorted((record for key, record in by_key.items() if key not in followed), key=time_of)
     head_key = (head.hash, head.seq) if head else None
-    for tip in reversed(tips[-_MOST_TIPS:]):
+    for tip in reversed(tips[-_MAX_TIPS:]):
         chain = set()
         key = _key(tip)
         while key in by_key:
@@ -190,11 +198,11 @@ def _chains(
             yield chain
 
 
-def _branches(beside: Iterable[Placed]) -> list[list[Placed]]:
+def _branches(branch_records: Iterable[LocatedRecord]) -> list[list[LocatedRecord]]:
     """Group records, which are in the order of their numbers, by the first one that they follow."""
-    branches: list[list[Placed]] = []
-    branch_of: dict[tuple[str, int], list[Placed]] = {}
-    for location, record in beside:
+    branches: list[list[LocatedRecord]] = []
+    branch_of: dict[tuple[str, int], list[LocatedRecord]] = {}
+    for location, record in branch_records:
         branch = branch_of.get(_previous_key(record), [])
         if not branch:
             branches.append(branch)
@@ -203,7 +211,9 @@ def _branches(beside: Iterable[Placed]) -> list[list[Placed]]:
     return branches
 
 
-def _successor(branch: Sequence[Placed], chain: Sequence[Placed]) -> Record | None:
+def _succeeding_leads_record(
+    branch: Sequence[LocatedRecord], chain: Sequence[LocatedRecord]
+) -> Record | None:
     """Return the ``leads`` with which the chain went on without a branch; None if there is none."""
     _, first = branch[0]
     position = first["seq"] - chain[0][1]["seq"]
@@ -213,24 +223,26 @@ def _successor(branch: Sequence[Placed], chain: Sequence[Placed]) -> Record | No
     if _previous_key(sibling) != _previous_key(first):
         return None
     after_fork = islice(chain, position, None)
-    if _leads(sibling):
-        return _reviver(branch, after_fork) or sibling
-    return _reviver(branch, after_fork) if _leads(first) else None
+    if _is_leads_record(sibling):
+        return _leads_record_after_loss(branch, after_fork) or sibling
+    return _leads_record_after_loss(branch, after_fork) if _is_leads_record(first) else None
 
 
-def _reviver(branch: Sequence[Placed], after_fork: Iterable[Placed]) -> Record | None:
+def _leads_record_after_loss(
+    branch: Sequence[LocatedRecord], after_fork: Iterable[LocatedRecord]
+) -> Record | None:
     """Return the chain's first ``leads`` after a branch's, if that was the chain until a loss.
 
     After a loss, a bridge goes on from its own last records, even if they were beside the chain.
     """
-    began = next((time_of(record) for _, record in branch if _leads(record)), None)
+    began = next((time_of(record) for _, record in branch if _is_leads_record(record)), None)
     if began is None:
         return None
     meanwhile: list[Record] = []
     for _, record in after_fork:
         if time_of(record) < began:
             continue
-        if _leads(record):
+        if _is_leads_record(record):
             is_loss = _reports_loss(record) or spans_cycles(other for _, other in branch)
             # A leader whose lease was removed goes on for seconds, but not for a whole rollout.
             return record if is_loss and not spans_cycles(meanwhile) else None
@@ -238,38 +250,45 @@ def _reviver(branch: Sequence[Placed], after_fork: Iterable[Placed]) -> Record |
     return None
 
 
-def _successor_of_oldest(branch: Sequence[Placed], chain: Sequence[Placed]) -> Record | None:
+def _successor_of_oldest(
+    branch: Sequence[LocatedRecord], chain: Sequence[LocatedRecord]
+) -> Record | None:
     """Return the chain's first record, if it reports a loss and the branch began before it."""
     _, first = chain[0]
     return first if _reports_loss(first) and time_of(branch[0][1]) < time_of(first) else None
 
 
-def lost_ends(
-    chain: Sequence[Placed], beside: Sequence[Placed], head: AuditHead | None
-) -> tuple[list[LostEnd], list[Placed]]:
-    """Return the losses in a result of ``parted``, and the branch records that a kill explains."""
-    by_key = {_key(record): record for _, record in (*chain, *beside)}
+def lost_tails(
+    chain: Sequence[LocatedRecord], branch_records: Sequence[LocatedRecord], head: AuditHead | None
+) -> tuple[list[LostTail], list[LocatedRecord]]:
+    """Return the losses, and the branch records that a kill explains.
+
+    The input is a result of ``split_chain_and_branches``.
+    """
+    by_key = {_key(record): record for _, record in (*chain, *branch_records)}
     left_by: dict[tuple[str, int], list[Record]] = {
         key: [] for key, record in by_key.items() if _reports_loss(record)
     }
-    killed: list[Placed] = []
-    for branch in _branches(beside):
+    killed: list[LocatedRecord] = []
+    for branch in _branches(branch_records):
         records = [record for _, record in branch]
-        successor = _successor(branch, chain) or _successor_of_oldest(branch, chain)
+        successor = _succeeding_leads_record(branch, chain) or _successor_of_oldest(branch, chain)
         # A bridge need not notice an old head, and releases up to 0.7.0 recorded no loss.
         if successor and (_reports_loss(successor) or spans_cycles(records)):
             left_by.setdefault(_key(successor), []).extend(records)
         else:
             killed += branch
     losses = [
-        _lost_end(by_key[key], by_key.get(_previous_key(by_key[key])), left)
+        _describe_lost_tail(by_key[key], by_key.get(_previous_key(by_key[key])), left)
         for key, left in left_by.items()
     ]
-    losses += _unanswered_restore(chain, head)
-    return sorted(losses, key=lambda loss: loss.end), killed
+    losses += _loss_from_restore(chain, head)
+    return sorted(losses, key=lambda loss: loss.end_at), killed
 
 
-def _unanswered_restore(chain: Sequence[Placed], head: AuditHead | None) -> Iterator[LostEnd]:
+def _loss_from_restore(
+    chain: Sequence[LocatedRecord], head: AuditHead | None
+) -> Iterator[LostTail]:
     """Yield a loss if the swarm's head is old, and no bridge has written since."""
     if head and head.seq and spans_cycles(r for _, r in chain if r["seq"] > head.seq):
         message = (
@@ -277,10 +296,12 @@ def _unanswered_restore(chain: Sequence[Placed], head: AuditHead | None) -> Iter
             " cycles wrote some, as after a restore of the swarm. Nothing proves that those are"
             " complete. Let a bridge run, and try again"
         )
-        yield LostEnd(moment(head.at), inf, message)
+        yield LostTail(parse_seconds(head.at), inf, message)
 
 
-def _lost_end(successor: Record, before: Record | None, left: Sequence[Record]) -> LostEnd:
+def _describe_lost_tail(
+    successor: Record, before: Record | None, left: Sequence[Record]
+) -> LostTail:
     """Describe a loss by the ``leads`` after it, the record that this follows, and the branch."""
     around = sorted([before or {}, *left, successor], key=time_of)
     first, last = around[0], around[-1]
@@ -295,4 +316,4 @@ def _lost_end(successor: Record, before: Record | None, left: Sequence[Record]) 
     else:
         message += " If another bridge led then, name its file too."
     message += " With --since, a later period can be whole"
-    return LostEnd(time_of(first), time_of(last), message)
+    return LostTail(time_of(first), time_of(last), message)

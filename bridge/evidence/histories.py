@@ -9,24 +9,24 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from bridge.evidence.chain import Record
-from bridge.evidence.overlap import in_use_after, windows_of
-from bridge.evidence.reader import moment_of, task_rows
+from bridge.evidence.overlap import in_use_after, overlaps_from_records
+from bridge.evidence.reader import record_time, task_rows
 from bridge.evidence.validity import Validities, Validity, is_failed_revocation
 from bridge.model.reporting.events import Event
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.swarm.view import grouped
-from bridge.model.text.times import known_moment
-from bridge.model.versions.overlap import Window
-from bridge.model.versions.source import BY_HAND
+from bridge.model.text.times import parse_seconds_or_none
+from bridge.model.versions.overlap import Overlap
+from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName, name_version
 
-_SETBACKS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
+_FAILURE_EVENTS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
 _CREATIONS = {Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED}
 
 
 @dataclass(kw_only=True, slots=True)
-class Rotation:
+class RecordedRotation:
     """One version of one secret, from its records. Times are seconds since the epoch.
 
     Attributes:
@@ -47,7 +47,8 @@ class Rotation:
         content_created: When its content was first written, if a record dates that.
         oldest_file: The file that has this date; None for a secret without ``files``.
         unchanged: Whether services already had content this recent, so that it is no rotation.
-        first: Whether the records show no version that it replaces, so that it is no rotation.
+        is_first_version: Whether the records show no version that it replaces, so that it is no
+            rotation.
         issued: Whether the bridge had Vault issue it.
         unrevoked: The credentials that it replaces whose revocation failed or is not confirmed.
         docker_names: Its Docker secrets. The hand-made values that Vault lacks share one rotation.
@@ -72,7 +73,7 @@ class Rotation:
     content_created: float | None = None
     oldest_file: str | None = None
     unchanged: bool = False
-    first: bool = False
+    is_first_version: bool = False
     issued: bool = False
     unrevoked: list[Validity] = field(default_factory=list)
     docker_names: list[str] = field(default_factory=list)
@@ -91,34 +92,36 @@ class Rotation:
             )
             for docker_name in self.docker_names
         ]
-        if self.version != BY_HAND:
+        if self.version != HAND_MADE_VERSION:
             names = names[:1]  # the others are copies from `resync`
         return names or [VersionName(self.version)]
 
-    def take(self, record: Record, at: float) -> None:
+    def add_record(self, record: Record, at: float) -> None:
         """Add a record that belongs to this rotation."""
         act = record.get("act")
         service = str(record.get("service", ""))
         asked_by = _asked_by(record)
         self.asked_by = self.asked_by or asked_by
-        self._take_origin(record, at)
-        self._take_docker_name(record)
-        self._take_content(record)
+        self._add_origin(record, at)
+        self._add_docker_name(record)
+        self._add_content(record)
         if is_failed_revocation(record):
             return  # it is no failure of this version's rollout; see ``Validity``
         if record.get("outcome") in {"failed", "refused", "unknown"}:
             self.failures.append((at, service, str(record.get("message", ""))))
-        elif act in _SETBACKS and asked_by.get("kind") == "operator":
-            self._take_operator_rollback(at, service, str(asked_by.get("command", "")))
-        elif act in _SETBACKS:
-            self._take_failure(record, service, at)
+        elif act in _FAILURE_EVENTS and asked_by.get("kind") == "operator":
+            self._add_operator_rollback(at, service, str(asked_by.get("command", "")))
+        elif act in _FAILURE_EVENTS:
+            self._add_failure(record, service, at)
         else:
-            self._take_progress(record, service, at)
+            self._add_progress(record, service, at)
 
-    def _take_origin(self, record: Record, at: float) -> None:
+    take = add_record  # released name
+
+    def _add_origin(self, record: Record, at: float) -> None:
         act, done = record.get("act"), record.get("outcome") == "done"
         if self.created is None:
-            self.created = known_moment(str(record.get("created", "")))
+            self.created = parse_seconds_or_none(str(record.get("created", "")))
         self.issued = self.issued or act == Event.MINTED
         if act == Event.MINTED and done:
             self.created = at
@@ -127,15 +130,15 @@ class Rotation:
         elif act in _CREATIONS and self.began is None:
             self.began = at
 
-    def _take_docker_name(self, record: Record) -> None:
+    def _add_docker_name(self, record: Record) -> None:
         if record.get("act") == Event.ROLLING_BACK:
             return  # it names the Docker secret that the service returns to
         name = str(record.get("docker_secret", ""))
         if name and record.get("outcome") == "done" and name not in self.docker_names:
             self.docker_names.append(name)
 
-    def _take_content(self, record: Record) -> None:
-        created = known_moment(str(record.get("content_created", "")))
+    def _add_content(self, record: Record) -> None:
+        created = parse_seconds_or_none(str(record.get("content_created", "")))
         if created is None:
             return
         self.content_created = created
@@ -143,9 +146,11 @@ class Rotation:
         self.unchanged = record.get("unchanged") is True
 
     @property
-    def ages_from(self) -> float | None:
+    def content_created_at(self) -> float | None:
         """The time from which the content's age counts; None if no record shows it."""
         return self.content_created or self.created
+
+    ages_from = content_created_at  # released name
 
     @property
     def start(self) -> float | None:
@@ -160,7 +165,7 @@ class Rotation:
     @property
     def is_rotation(self) -> bool:
         """Whether it brings new content in place of another version's."""
-        return not (self.first or self.unchanged)
+        return not (self.is_first_version or self.unchanged)
 
     @property
     def is_complete(self) -> bool:
@@ -173,14 +178,16 @@ class Rotation:
         return self.good is None and bool(self.failures)
 
     @property
-    def failed_first(self) -> bool:
+    def failed_before_good(self) -> bool:
         """Whether something went wrong before it was good.
 
         A later failure, as in an operator's rollback to this version, is not part of its rollout.
         """
         return any(self.good is None or at <= self.good for at, _, _ in self.failures)
 
-    def _take_failure(self, record: Record, service: str, at: float) -> None:
+    failed_first = failed_before_good  # released name
+
+    def _add_failure(self, record: Record, service: str, at: float) -> None:
         """Add a failure. The rollback that it causes does not count as a second one."""
         if record.get("act") != Event.ROLLING_BACK:
             self.failing.add(service)
@@ -189,14 +196,14 @@ class Rotation:
             return
         self.failures.append((at, service, str(record.get("message", ""))))
 
-    def _take_operator_rollback(self, at: float, service: str, command: str) -> None:
+    def _add_operator_rollback(self, at: float, service: str, command: str) -> None:
         """Note that an operator set the version aside for all services, or rolled one back."""
         if service:
             self.left.setdefault(service, (at, command))
         elif self.aside is None:
             self.aside = at
 
-    def _take_progress(self, record: Record, service: str, at: float) -> None:
+    def _add_progress(self, record: Record, service: str, at: float) -> None:
         act, former = record.get("act"), record.get("former")
         if act == Event.WISH_DONE:  # an operator lets services have it again
             self.aside = None
@@ -212,7 +219,7 @@ class Rotation:
 
 
 @dataclass(frozen=True, kw_only=True)
-class History:
+class SecretHistory:
     """The rotations of one secret, the oldest first.
 
     Attributes:
@@ -227,8 +234,8 @@ class History:
     """
 
     secret: str
-    rotations: tuple[Rotation, ...]
-    windows: tuple[Window, ...] = ()
+    rotations: tuple[RecordedRotation, ...]
+    windows: tuple[Overlap, ...] = ()
     commands: tuple[tuple[float, Mapping[str, object]], ...] = ()
     arrivals: tuple[tuple[float, str, int], ...] = ()
     moves: tuple[tuple[float, str], ...] = ()
@@ -237,7 +244,7 @@ class History:
     forgotten: float | None = None
     unrevoked: tuple[Validity, ...] = ()
 
-    def age_before(self, number: int) -> float | None:
+    def age_of_replaced_content(self, number: int) -> float | None:
         """Return how old the content in use had become when the next one was good everywhere.
 
         Args:
@@ -245,24 +252,26 @@ class History:
         """
         rotation = self.rotations[number]
         former = self._last_rotation(min(rotation.formers, default=0), number)
-        if former is None or former.ages_from is None or rotation.good is None:
+        if former is None or former.content_created_at is None or rotation.good is None:
             return None
-        return rotation.good - former.ages_from
+        return rotation.good - former.content_created_at
+
+    age_before = age_of_replaced_content  # released name
 
     @property
-    def oldest(self) -> Rotation:
+    def oldest(self) -> RecordedRotation:
         """The version with the oldest content in use at the end; else the newest one."""
         if not self.in_use:
             candidates = (
                 r for r in reversed(self.rotations) if r.start is not None and not r.failed
             )
             return next(candidates, self.rotations[-1])
-        used: list[Rotation] = []
+        used: list[RecordedRotation] = []
         for version in sorted(self.in_use):
-            unrecorded = Rotation(name="", secret=self.secret, version=version)
+            unrecorded = RecordedRotation(name="", secret=self.secret, version=version)
             used.append(self._last_rotation(version, len(self.rotations)) or unrecorded)
         # An unknown age may be any, so it comes first.
-        return min(used, key=lambda rotation: rotation.ages_from or 0.0)
+        return min(used, key=lambda rotation: rotation.content_created_at or 0.0)
 
     def names_of(self, version: int, before: int) -> list[VersionName]:
         """Return the names that a number may stand for, among the rotations before an index."""
@@ -271,27 +280,33 @@ class History:
         rotation = rotation or self._last_rotation(version, len(self.rotations))
         return rotation.version_names if rotation else [VersionName(version)]
 
-    def _last_rotation(self, version: int, before: int) -> Rotation | None:
+    def _last_rotation(self, version: int, before: int) -> RecordedRotation | None:
         """Return a version's last rotation before an index; a recreated path repeats numbers."""
         positions = self._positions.get(version, ())
         count = bisect_left(positions, before)
         return self.rotations[positions[count - 1]] if count else None
 
-    def both_valid(self, number: int) -> tuple[Window, ...]:
+    def overlaps_of(self, number: int) -> tuple[Overlap, ...]:
         """Return when two versions were in use for a rotation, its rollback, and a retry."""
         return self._windows.get(self.rotations[number].name, ())
 
-    def ended_by(self, number: int, since: float) -> Rotation | None:
+    both_valid = overlaps_of  # released name
+
+    def first_good_after_failure(self, number: int, since: float) -> RecordedRotation | None:
         """Return the first rotation that was good after a failure: that one, or a later one."""
         good = self._good
         later = (good[n] for n in range(bisect_left(good, (since,)), len(good)))
         return next((self.rotations[position] for _, position in later if position >= number), None)
 
-    def back_on(self, service: str, since: float) -> tuple[float, int] | None:
+    ended_by = first_good_after_failure  # released name
+
+    def next_convergence(self, service: str, since: float) -> tuple[float, int] | None:
         """Return when a service next converged after a failure, and on which version."""
         arrivals = self._arrivals.get(service, ())
         first = bisect_left(arrivals, since, key=lambda arrival: arrival[0])
         return arrivals[first] if first < len(arrivals) else None
+
+    back_on = next_convergence  # released name
 
     # Indexes, because a report calls each method above once for each rotation.
 
@@ -300,7 +315,7 @@ class History:
         return grouped((r.version, position) for position, r in enumerate(self.rotations))
 
     @cached_property
-    def _windows(self) -> dict[str, tuple[Window, ...]]:
+    def _windows(self) -> dict[str, tuple[Overlap, ...]]:
         return grouped((window.rotation, window) for window in self.windows)
 
     @cached_property
@@ -313,7 +328,7 @@ class History:
         return grouped((service, (at, version)) for at, service, version in by_time)
 
 
-def histories_of(records: Iterable[Record]) -> tuple[History, ...]:
+def histories_of(records: Iterable[Record]) -> tuple[SecretHistory, ...]:
     """Return the rotations in these records, by secret; an empty name is for all secrets."""
     by_secret = grouped((record["secret"], record) for record in records if _is_usable(record))
     return tuple(
@@ -325,18 +340,22 @@ def _is_usable(record: Record) -> bool:
     """Return whether a record is about a secret. A changed one may have fields of any type."""
     keys = ("act", "outcome", "service", "version")
     plain = not any(isinstance(record.get(key), list | dict) for key in keys)
-    return plain and isinstance(record.get("secret"), str) and moment_of(record) is not None
+    return plain and isinstance(record.get("secret"), str) and record_time(record) is not None
 
 
-def _history(secret: str, records: Sequence[Record]) -> History:
-    rotations: dict[str, Rotation] = {}
+def _history(secret: str, records: Sequence[Record]) -> SecretHistory:
+    rotations: dict[str, RecordedRotation] = {}
     commands: dict[str, tuple[float, Mapping[str, object]]] = {}
     arrivals: list[tuple[float, str, int]] = []
     moves: list[tuple[float, str]] = []
-    newest_by_number: dict[int, Rotation] = {}  # a recreated path repeats numbers
+    newest_by_number: dict[int, RecordedRotation] = {}  # a recreated path repeats numbers
     for record in records:
         _mark_versions_of_services(record, newest_by_number)
-        at, name, version = moment_of(record) or 0.0, record.get("rotation"), record.get("version")
+        at, name, version = (
+            record_time(record) or 0.0,
+            record.get("rotation"),
+            record.get("version"),
+        )
         command = _command(record)
         if command:
             commands.setdefault(json.dumps(command, sort_keys=True), (at, command))
@@ -351,14 +370,14 @@ def _history(secret: str, records: Sequence[Record]) -> History:
         if record.get("act") == Event.ROLLING_BACK and isinstance(record.get("former"), int):
             number = record["former"]  # a rollback belongs to the version that it leaves
         if name not in rotations:
-            rotations[name] = Rotation(name=name, secret=secret, version=number)
+            rotations[name] = RecordedRotation(name=name, secret=secret, version=number)
             newest_by_number[number] = rotations[name]
-        rotations[name].take(record, at)
+        rotations[name].add_record(record, at)
     validities = Validities(records)
-    windows = windows_of(records, validities)
+    windows = overlaps_from_records(records, validities)
     _mark_first(tuple(rotations.values()), records)
     _add_unrevoked(rotations, windows, validities)
-    return History(
+    return SecretHistory(
         secret=secret,
         rotations=tuple(rotations.values()),
         windows=windows,
@@ -372,7 +391,7 @@ def _history(secret: str, records: Sequence[Record]) -> History:
     )
 
 
-def _mark_versions_of_services(record: Record, by_number: Mapping[int, Rotation]) -> None:
+def _mark_versions_of_services(record: Record, by_number: Mapping[int, RecordedRotation]) -> None:
     """Mark the versions that a record shows on a service.
 
     A deploy may have no record. The next rollout then names the version that it replaces.
@@ -387,7 +406,7 @@ def _mark_versions_of_services(record: Record, by_number: Mapping[int, Rotation]
             by_number[number].reached_service = True
 
 
-def _mark_first(rotations: Sequence[Rotation], records: Iterable[Record]) -> None:
+def _mark_first(rotations: Sequence[RecordedRotation], records: Iterable[Record]) -> None:
     """Mark the versions with which the bridge began: at first, and after each `forget`."""
     by_name = {rotation.name: rotation for rotation in rotations}
     has_version = _has_version_from_before(rotations)
@@ -399,11 +418,11 @@ def _mark_first(rotations: Sequence[Rotation], records: Iterable[Record]) -> Non
         elif rotation and record.get("act") in _CREATIONS and rotation.name not in created:
             created.add(rotation.name)
             has_predecessor = bool(rotation.formers) or (rotation.issued and rotation.version > 1)
-            rotation.first = not (has_version or has_predecessor or rotation.adopted)
+            rotation.is_first_version = not (has_version or has_predecessor or rotation.adopted)
             has_version = has_version or record.get("outcome") == "done" or not rotation.failed
 
 
-def _has_version_from_before(rotations: Sequence[Rotation]) -> bool:
+def _has_version_from_before(rotations: Sequence[RecordedRotation]) -> bool:
     """Return whether a version was adopted, or is older than the records.
 
     A later one may lack the record of its creation too, if a crash has lost that.
@@ -417,7 +436,7 @@ def _has_version_from_before(rotations: Sequence[Rotation]) -> bool:
 
 
 def _add_unrevoked(
-    rotations: Mapping[str, Rotation], windows: Iterable[Window], validities: Validities
+    rotations: Mapping[str, RecordedRotation], windows: Iterable[Overlap], validities: Validities
 ) -> None:
     """Give each rotation the credentials that it replaces, and that were not revoked in order."""
     left = grouped((window.rotation, number) for window in windows for number in window.left)
@@ -425,7 +444,9 @@ def _add_unrevoked(
         replaced = {*rotation.formers, *left.get(name, ())} - {rotation.version}
         if not replaced and rotation.issued:
             replaced = {rotation.version - 1}  # no service had it
-        formers = (validities.of(number, rotation.start or 0.0) for number in sorted(replaced))
+        formers = (
+            validities.validity_at(number, rotation.start or 0.0) for number in sorted(replaced)
+        )
         rotation.unrevoked = list(filter(_is_unrevoked, formers))
 
 
@@ -434,7 +455,10 @@ def _is_unrevoked(validity: Validity) -> bool:
 
 
 def _is_forget(record: Record) -> bool:
-    return record.get("act") == Event.WISH_DONE and _asked_by(record).get("command") == Do.FORGET
+    return (
+        record.get("act") == Event.WISH_DONE
+        and _asked_by(record).get("command") == RequestCommand.FORGET
+    )
 
 
 def _unused_since(records: Iterable[Record]) -> float | None:
@@ -442,7 +466,7 @@ def _unused_since(records: Iterable[Record]) -> float | None:
     since: float | None = None
     for record in records:
         if record.get("act") == Event.MOVED_BY_OTHERS:
-            since = moment_of(record) if record.get("unused") else None
+            since = record_time(record) if record.get("unused") else None
         elif record.get("act") == Event.ROLLING:
             since = None
     return since
@@ -453,7 +477,7 @@ def _forgotten_since(records: Iterable[Record]) -> float | None:
     since: float | None = None
     for record in records:
         if _is_forget(record):
-            since = moment_of(record)
+            since = record_time(record)
         elif record.get("act") in _CREATIONS:
             since = None
     return since
@@ -473,3 +497,8 @@ def _command(record: Record) -> Mapping[str, object]:
     if act == Event.SET_ASIDE and service and asked_by.get("kind") == "operator":
         return {**asked_by, "command": f"{asked_by.get('command', '')} {service}"}
     return asked_by if act == Event.ASKED else {}
+
+
+# Former names, which are released.
+Rotation = RecordedRotation
+History = SecretHistory

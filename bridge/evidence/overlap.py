@@ -13,29 +13,29 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.evidence.chain import Record
-from bridge.evidence.reader import moment_of, task_rows
+from bridge.evidence.reader import record_time, task_rows
 from bridge.evidence.validity import Validities
 from bridge.model.reporting.events import Event
-from bridge.model.text.times import known_moment
-from bridge.model.versions.overlap import Step, Window, windows
+from bridge.model.text.times import parse_seconds_or_none
+from bridge.model.versions.overlap import LiveVersions, Overlap, overlaps
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
 _OUT_OF_USE = frozenset((Event.UNUSED, Event.PRUNED))
 
 
-def windows_of(
+def overlaps_from_records(
     records: Sequence[Record], validities: Validities | None = None
-) -> tuple[Window, ...]:
+) -> tuple[Overlap, ...]:
     """Return the periods in which services had several versions, from the records of one secret.
 
     For a leased credential, a period is open until the former one was seen to be invalid, or until
     services have it again.
     """
     validities = validities or Validities(records)
-    done = [(at, record) for record in _carried_out(records) if (at := moment_of(record))]
+    done = [(at, record) for record in _effective_records(records) if (at := record_time(record))]
     steps = list(_steps(done, validities))
-    returns = _returns(steps)
-    return tuple(_until_invalid(window, validities, returns) for window in windows(steps))
+    returns = _times_entering_use(steps)
+    return tuple(_extended_until_invalid(window, validities, returns) for window in overlaps(steps))
 
 
 def in_use_after(records: Iterable[Record]) -> frozenset[int]:
@@ -45,7 +45,7 @@ def in_use_after(records: Iterable[Record]) -> frozenset[int]:
     return last[0][2] if last else frozenset()
 
 
-def _carried_out(records: Sequence[Record]) -> list[Record]:
+def _effective_records(records: Sequence[Record]) -> list[Record]:
     """Return the records of what was done, and of updates that took effect without an answer."""
     kept: list[Record] = []
     arrivals = set[tuple[str, str]]()
@@ -72,11 +72,11 @@ def _in_use(
         if record.get("act") in _MOVES:
             held |= first.pop(str(record.get("rotation")), {})
         _apply_record(held, record)
-        _follow_others(moved_to, record)
+        _track_moves_by_others(moved_to, record)
         yield at, record, frozenset(moved_to.values()).union(*held.values())
 
 
-def _follow_others(moved_to: dict[str, int], record: Record) -> None:
+def _track_moves_by_others(moved_to: dict[str, int], record: Record) -> None:
     """Track the version to which others have moved each service, even before a task has it."""
     act, service, version = record.get("act"), str(record.get("service")), record.get("version")
     if act == Event.MOVED_BY_OTHERS or act in _MOVES:
@@ -92,21 +92,21 @@ def _follow_others(moved_to: dict[str, int], record: Record) -> None:
             del moved_to[name]
 
 
-def _steps(done: Sequence[tuple[float, Record]], validities: Validities) -> Iterator[Step]:
+def _steps(done: Sequence[tuple[float, Record]], validities: Validities) -> Iterator[LiveVersions]:
     before = frozenset[int]()
     for at, record, used in _in_use(done):
         # A credential may end while services still have it.
-        ends = ((number, validities.of(number, at).ended) for number in used | before)
+        ends = ((number, validities.validity_at(number, at).invalid_at) for number in used | before)
         invalid = {number for number, ended in ends if ended is not None and ended <= at}
         version = record.get("version") if record.get("act") == Event.ROLLING else None
         rotation = str(record.get("rotation", ""))
         if record.get("act") == Event.CONVERGED and not used <= before:
             # A crash has lost the record of the update, so the overlap shows only now.
-            yield Step(at, (used | before) - invalid, rotation)
+            yield LiveVersions(at, (used | before) - invalid, rotation)
         before = used
         rolled_out = version if isinstance(version, int) else None
-        began = known_moment(str(record.get("began", "")))
-        yield Step(at, used - invalid, rotation, rolled_out, began)
+        began = parse_seconds_or_none(str(record.get("began", "")))
+        yield LiveVersions(at, used - invalid, rotation, rolled_out, began)
 
 
 def _initial_versions(records: Iterable[Record]) -> dict[str, dict[str, set[int]]]:
@@ -155,7 +155,7 @@ def _task_versions(record: Record, service: str | None = None) -> set[int]:
     return {version for version in versions if isinstance(version, int)}
 
 
-def _returns(steps: Iterable[Step]) -> dict[int, list[float]]:
+def _times_entering_use(steps: Iterable[LiveVersions]) -> dict[int, list[float]]:
     """Return the times at which each version came into use."""
     times: dict[int, list[float]] = {}
     before = frozenset[int]()
@@ -166,24 +166,28 @@ def _returns(steps: Iterable[Step]) -> dict[int, list[float]]:
     return times
 
 
-def _until_invalid(
-    window: Window, validities: Validities, returns: Mapping[int, list[float]]
-) -> Window:
+def _extended_until_invalid(
+    window: Overlap, validities: Validities, returns: Mapping[int, list[float]]
+) -> Overlap:
     """Extend a period until each credential that services left has ended, or is in use again."""
     if window.end is None:
         return window
     end = window.end
     for number in window.left:
-        validity = validities.of(number, window.end)
-        if not validities.has_end(validity):
+        validity = validities.validity_at(number, window.end)
+        if not validities.is_expiry_observable(validity):
             continue
         times = returns.get(number, [])
         # Times are whole seconds, so a return may have that of the end, but not of the start.
         first = max(bisect_left(times, window.end), bisect_right(times, window.begin))
         later = times[first : first + 1]
-        if validity.ended is not None:
-            later.append(validity.ended)
+        if validity.invalid_at is not None:
+            later.append(validity.invalid_at)
         if not later:
             return replace(window, end=None)
         end = max(end, min(later))
     return replace(window, end=end)
+
+
+# Former names, which are released.
+windows_of = overlaps_from_records

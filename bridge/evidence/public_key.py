@@ -24,7 +24,7 @@ class BadPublicKey(BridgeError):
     exit_code = Exit.USAGE
 
 
-def checks_with(content: bytes, name: str) -> Callable[[str, str], str]:
+def signature_check_from_keys(content: bytes, name: str) -> Callable[[str, str], str]:
     """Return a function that verifies a signature with public keys.
 
     Args:
@@ -125,3 +125,7 @@ def _is_valid(key: Any, signature: bytes, text: bytes) -> bool:
     except InvalidSignature:
         return False
     return True
+
+
+# Former names, which are released.
+checks_with = signature_check_from_keys

@@ -10,8 +10,8 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from bridge.evidence.chain import Line, Record, Unread, is_intact
-from bridge.model.text.times import instant
+from bridge.evidence.chain import Line, Record, UnreadableLine, is_intact
+from bridge.model.text.times import parse_nanoseconds
 
 _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
 """Marks a record in any wrapping, also as a string in a log shipper's JSON."""
@@ -32,7 +32,7 @@ def lines_of(name: str, text: Iterable[str]) -> Iterator[Line]:
     decoder = json.JSONDecoder(object_pairs_hook=partial(_object, {}))
     number = after = 0
     understood = in_log = False
-    reported = set[Unread]()
+    reported = set[UnreadableLine]()
     for number, entry in _entries(text):
         parsed = _parsed(entry, decoder)
         if isinstance(parsed, dict):
@@ -42,12 +42,12 @@ def lines_of(name: str, text: Iterable[str]) -> Iterator[Line]:
                 after = record["seq"] if isinstance(record.get("seq"), int) else after
                 reported.clear()
             continue
-        unread = Unread.DAMAGED if parsed == Unread.TEXT and not in_log else parsed
+        unread = UnreadableLine.DAMAGED if parsed == UnreadableLine.TEXT and not in_log else parsed
         if unread not in reported:
             reported.add(unread)
             yield Line(f"{name}:{number}", None, unread, after)
-    if number and not understood and Unread.UNKNOWN not in reported:
-        yield Line(name, None, Unread.UNKNOWN)
+    if number and not understood and UnreadableLine.UNKNOWN not in reported:
+        yield Line(name, None, UnreadableLine.UNKNOWN)
 
 
 def _entries(text: Iterable[str]) -> Iterator[tuple[int, str]]:
@@ -65,23 +65,23 @@ def _entries(text: Iterable[str]) -> Iterator[tuple[int, str]]:
             yield number, "\n".join(parts).removesuffix(",")
 
 
-def _parsed(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | Unread:
+def _parsed(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | UnreadableLine:
     """Return the record or log line in an entry, or else the kind of unread line."""
     start = max(entry.find("{"), 0)
     try:
         value, end = decoder.raw_decode(entry, start)
     except json.JSONDecodeError:
         if entry.startswith('{"', start):
-            return Unread.DAMAGED
+            return UnreadableLine.DAMAGED
         value, end = None, 0
     except (ValueError, RecursionError):
-        return Unread.UNKNOWN
+        return UnreadableLine.UNKNOWN
     whole = value if isinstance(value, dict) and end == len(entry) else {}
     if _record_in(whole) is not None:
         return whole
     if _CHAIN_KEY.search(entry.replace("\0", "")):  # zeros: UTF-16 appended to UTF-8
-        return Unread.UNKNOWN
-    return whole if "event" in whole else Unread.TEXT
+        return UnreadableLine.UNKNOWN
+    return whole if "event" in whole else UnreadableLine.TEXT
 
 
 def _object(strings: dict[str, str], pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -110,7 +110,7 @@ def instances_of(lines: Iterable[Line]) -> list[str]:
     return sorted(instances)
 
 
-def of_instance(lines: Iterable[Line], instance: str) -> list[Line]:
+def lines_of_instance(lines: Iterable[Line], instance: str) -> list[Line]:
     """Return the lines of one instance, and those that cannot be proven to belong to another."""
     return [
         line
@@ -134,19 +134,21 @@ class RecordFilter:
     since: float | None = None
     until: float | None = None
 
-    def takes(self, record: Record) -> bool:
+    def matches(self, record: Record) -> bool:
         """Return whether to show a record."""
         if self.secret and record.get("secret") != self.secret:
             return False
         if self.service and self.service not in services_in(record):
             return False
-        at = moment_of(record)
+        at = record_time(record)
         if at is None:
             return self.since is None and self.until is None
         early = self.since is not None and at < self.since
         return not early and (self.until is None or at < self.until)
 
-    def past_of(self, records: Sequence[Record]) -> list[Record]:
+    takes = matches  # released name
+
+    def history_records(self, records: Sequence[Record]) -> list[Record]:
         """Return the records that explain the history behind the selected ones.
 
         They begin before the period. One service's records do not show when a version was created
@@ -154,16 +156,18 @@ class RecordFilter:
         """
         before = replace(self, since=None)
         if not self.service:
-            return [record for record in records if before.takes(record)]
-        secrets = {str(record.get("secret")) for record in records if before.takes(record)}
+            return [record for record in records if before.matches(record)]
+        secrets = {str(record.get("secret")) for record in records if before.matches(record)}
         any_service = replace(before, service="")
         return [
             record
             for record in records
             if str(record.get("secret")) in secrets
             and record.get("service", self.service) == self.service
-            and any_service.takes(record)
+            and any_service.matches(record)
         ]
+
+    past_of = history_records  # released name
 
 
 def services_in(record: Record) -> set[str]:
@@ -177,9 +181,14 @@ def task_rows(record: Record) -> list[Record]:
     return [row for row in rows if isinstance(row, dict)] if isinstance(rows, list) else []
 
 
-def moment_of(record: Record) -> float | None:
+def record_time(record: Record) -> float | None:
     """Return when a record was made, seconds since the epoch; None if it does not say."""
     try:
-        return instant(str(record.get("at"))) / 1e9
+        return parse_nanoseconds(str(record.get("at"))) / 1e9
     except ValueError:
         return None
+
+
+# Former names, which are released.
+of_instance = lines_of_instance
+moment_of = record_time

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.evidence.ends import end_fields
+from bridge.evidence.invalidation import validity_fields
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -24,16 +24,16 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.requests import Approval, OperatorRequest, Request
+from bridge.model.stored.requests import Approval, OperatorRequest, RotationRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant, timestamp
+from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import REQUESTED
 from bridge.model.versions.source import Identity
-from bridge.report.log.actions import Fact, event_of, facts_of
+from bridge.report.log.actions import ActionSubject, event_of, subjects_of
 
-Body = dict[str, Any]
+RecordBody = dict[str, Any]
 
 _ROLLS = frozenset((Event.ROLLING, Event.ROLLING_BACK, Event.CONVERGED, Event.GOOD))
 _BY_REQUEST = frozenset(
@@ -52,7 +52,9 @@ _BY_VAULT = frozenset(
     (Reason.NEW_VERSION, Reason.ROLLING, Reason.CONVERGED, Reason.CUSTODY_PROVISIONAL)
 )
 _RETIREMENT = frozenset((Reason.RETIRING, Reason.CREDENTIAL_ENDED))
-_FOLLOWING = frozenset((Event.CUSTODY_PERMANENT, Event.ROLLING, Event.CONVERGED, Event.GOOD))
+_ACTS_FOLLOWING_COMMAND = frozenset(
+    (Event.CUSTODY_PERMANENT, Event.ROLLING, Event.CONVERGED, Event.GOOD)
+)
 """Acts that are attributed to the command that let services move to a version, if any."""
 
 
@@ -68,7 +70,7 @@ class Author:
     instance: str
     bridge: str
 
-    def body(self, at: float, act: str, **more: object) -> Body:
+    def body(self, at: float, act: str, **more: object) -> RecordBody:
         """Return the body of a record, without empty fields."""
         head = {"at": timestamp(at), "instance": self.instance, "bridge": self.bridge, "act": act}
         return head | {key: value for key, value in more.items() if value not in ("", None, [])}
@@ -88,7 +90,9 @@ def is_recorded(outcome: Outcome) -> bool:
     return outcome.result != Result.MOVED
 
 
-def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterator[Body]:
+def records_of_outcome(
+    outcome: Outcome, author: Author, world: World, at: float
+) -> Iterator[RecordBody]:
     """Yield the record bodies of an outcome, one for each secret that it concerns.
 
     Args:
@@ -101,27 +105,29 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
     done = outcome.result == Result.DONE
     event = Event.ALREADY_MIRRORED if done and message else event_of(action)
     reason = outcome.verdict.reason if outcome.verdict else action.reason
-    for fact in facts_of(action, author.instance, world.swarm):
-        versions = world.swarm.mirrors_of(author.instance, fact.secret)
+    for subject in subjects_of(action, author.instance, world.swarm):
+        versions = world.swarm.versions_of(author.instance, subject.secret)
         body = author.body(
             at,
             str(event),
             outcome=str(outcome.result),
             reason=str(reason),
             message=message or action.why,
-            secret=fact.secret,
-            service=fact.service,
-            version=fact.version,
-            former=fact.former,
-            rotation=fact.rotation,
-            docker_secret=fact.docker_secret,
+            secret=subject.secret,
+            service=subject.service,
+            version=subject.version,
+            former=subject.former,
+            rotation=subject.rotation,
+            docker_secret=subject.docker_secret,
             created=_created(action) if done else "",
             **_content(outcome, world.swarm),
-            asked_by=_asked_by(action, fact, versions, world),
-            approved_by=_approved_by(fact, versions, world) if event == Event.ROLLING else None,
-            tasks=tasks_of(fact.service, versions, world.swarm) if _lists_tasks(action) else None,
+            asked_by=_requester(action, subject, versions, world),
+            approved_by=_approved_by(subject, versions, world) if event == Event.ROLLING else None,
+            tasks=task_counts_by_node(subject.service, versions, world.swarm)
+            if _lists_tasks(action)
+            else None,
         )
-        yield body | end_fields(action, versions, world) if done else body
+        yield body | validity_fields(action, versions, world) if done else body
         if outcome.set_aside:
             yield author.body(
                 at,
@@ -130,11 +136,13 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
                 reason=str(Reason.SET_ASIDE),
                 message=f"precheck: {outcome.set_aside}",
                 asked_by={"kind": "bridge"},
-                **fact.fields,
+                **subject.fields,
             )
 
 
-def failed_revocation(author: Author, version: SecretVersion, message: str, at: float) -> Body:
+def failed_revocation(
+    author: Author, version: SecretVersion, message: str, at: float
+) -> RecordBody:
     """Return the record body for a lease that Vault fails to revoke."""
     return author.body(
         at,
@@ -146,7 +154,7 @@ def failed_revocation(author: Author, version: SecretVersion, message: str, at: 
         version=version.identity.version,
         rotation=version.rotation,
         docker_secret=version.docker_name,
-        asked_by=by_wish(version.end_asked) if version.end_asked else {"kind": "bridge"},
+        asked_by=operator_requester(version.end_asked) if version.end_asked else {"kind": "bridge"},
     )
 
 
@@ -156,117 +164,125 @@ def _lists_tasks(action: Action) -> bool:
     return revokes_used or event_of(action) in _ROLLS
 
 
-def _asked_by(
-    action: Action, fact: Fact, versions: tuple[SecretVersion, ...], world: World
+def _requester(
+    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object]:
     """Return who requested an action: an operator, a Vault version, a schedule, or the bridge."""
-    operator = _operator(action, fact, versions, world.swarm)
+    operator = _operator(action, subject, versions, world.swarm)
     if operator is not None:
         return operator
-    rotate_on = _rotate_on_version(action, fact, versions)
+    rotate_on = _rotate_on_version(action, subject, versions)
     if rotate_on is not None:
-        return _by_rotate_on(rotate_on)
+        return _rotate_on_requester(rotate_on)
     if action.reason in (Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK):
         return {"kind": "others"}
     if action.reason in _BY_TIME:
         return {"kind": "schedule"}
-    identity = _identity(action, fact, versions)
+    identity = _identity(action, subject, versions)
     if identity and not identity.source.leased and action.reason in _BY_VAULT:
-        return _by_vault(identity, world)
+        return _vault_requester(identity, world)
     return {"kind": "bridge"}
 
 
 def _operator(
-    action: Action, fact: Fact, versions: tuple[SecretVersion, ...], view: SwarmView
+    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], view: SwarmView
 ) -> Mapping[str, object] | None:
     """Return the operator whose command an action carries out or results from, if any."""
-    request = view.wishes.get(fact.secret)
+    request = view.wishes.get(subject.secret)
     if request is not None and action.reason in _BY_REQUEST:
         # The action carries out the pending request.
-        return by_wish(request)
+        return operator_requester(request)
     if action.reason == Reason.GOING_BACK:
         # A service leaves a version that an operator set aside for all services.
-        left = (m for m in versions if m.identity.version == fact.former)
-        return next(filter(None, map(_by_rollback, left)), None)
-    follows = event_of(action) in _FOLLOWING and action.reason != Reason.DRIFTED
-    if follows and (command := _command(fact, versions)):
+        left = (m for m in versions if m.identity.version == subject.former)
+        return next(filter(None, map(_rollback_requester, left)), None)
+    follows = event_of(action) in _ACTS_FOLLOWING_COMMAND and action.reason != Reason.DRIFTED
+    if follows and (command := _command(subject, versions)):
         # A service moves to a version, or stays on it, because of a command. That no longer holds
         # once somebody else has moved the service away.
-        return by_wish(command)
-    fields = view.fields.get(fact.secret)
+        return operator_requester(command)
+    fields = view.fields.get(subject.secret)
     if fields is not None and action.reason == Reason.FIELDS_CHANGED:
         # An operator had changed file fields applied at once.
-        return _by("sync --apply-fields", fields.by, "", fields.at)
-    if action.reason in _RETIREMENT and (revocation := _revocation_request(action, fact, versions)):
+        return _requester_fields("sync --apply-fields", fields.by, "", fields.at)
+    if action.reason in _RETIREMENT and (
+        revocation := _revocation_request(action, subject, versions)
+    ):
         # An operator's `rotate` had the credential revoked at once.
-        return by_wish(revocation)
+        return operator_requester(revocation)
     # An operator may have rolled back one service without the bridge, which only records it.
-    return _by_hand(action)
+    return _manual_rollback_requester(action)
 
 
-def _command(fact: Fact, versions: tuple[SecretVersion, ...]) -> OperatorRequest | None:
+def _command(subject: ActionSubject, versions: tuple[SecretVersion, ...]) -> OperatorRequest | None:
     """Return the command by which services go to a version, or leave a newer one."""
     for version in versions:
-        if version.docker_name == fact.docker_secret and version.asked:
+        if version.docker_name == subject.docker_secret and version.asked:
             return version.asked
-        if version.identity.version > (fact.version or 0) and version.rolled_back:
+        if version.identity.version > (subject.version or 0) and version.rolled_back:
             return version.asked
     return None
 
 
 def _revocation_request(
-    action: Action, fact: Fact, versions: tuple[SecretVersion, ...]
+    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
 ) -> OperatorRequest | None:
     """Return the request to revoke a credential at once, even if this action first stores it."""
-    if isinstance(action, Annotate) and action.end_asked:
-        return action.end_asked
-    return next((m.end_asked for m in versions if m.docker_name == fact.docker_secret), None)
+    if isinstance(action, Annotate) and action.revocation_request:
+        return action.revocation_request
+    return next((m.end_asked for m in versions if m.docker_name == subject.docker_secret), None)
 
 
 def _rotate_on_version(
-    action: Action, fact: Fact, versions: tuple[SecretVersion, ...]
-) -> Request | None:
+    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
+) -> RotationRequest | None:
     """Return the version of ``lease.rotate_on`` that an action answers or results from, if any."""
     if isinstance(action, MintGeneration):
-        return Request.read(action.labels.get(REQUESTED, ""))
+        return RotationRequest.read(action.labels.get(REQUESTED, ""))
     if action.reason not in _BY_VAULT:
         return None
-    return next((m.requested for m in versions if m.docker_name == fact.docker_secret), None)
+    return next((m.requested for m in versions if m.docker_name == subject.docker_secret), None)
 
 
-def _by_rollback(version: SecretVersion) -> Mapping[str, object] | None:
-    rollback = VersionHistory(version).withdrawal
+def _rollback_requester(version: SecretVersion) -> Mapping[str, object] | None:
+    rollback = VersionHistory(version).operator_rollback
     if rollback is None:
         return None
     return (
-        by_wish(version.asked) if version.asked else _by("rollback", "", rollback.why, rollback.at)
+        operator_requester(version.asked)
+        if version.asked
+        else _requester_fields("rollback", "", rollback.why, rollback.at)
     )
 
 
-def _by_hand(action: Action) -> Mapping[str, object] | None:
+def _manual_rollback_requester(action: Action) -> Mapping[str, object] | None:
     at = action.rolled_back_at if isinstance(action, Annotate) else ""
-    return _by("docker service rollback", "", "", at) if at else None
+    return _requester_fields("docker service rollback", "", "", at) if at else None
 
 
 def _approved_by(
-    fact: Fact, versions: tuple[SecretVersion, ...], world: World
+    subject: ActionSubject, versions: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object] | None:
     """Return who approved the version that a service is rolled to, if anybody did."""
-    approval = world.swarm.approvals.get(fact.secret)
-    to = next((m for m in versions if m.docker_name == fact.docker_secret), None)
-    return by_approval(approval) if approval and to and approval.covers(to.identity) else None
+    approval = world.swarm.approvals.get(subject.secret)
+    to = next((m for m in versions if m.docker_name == subject.docker_secret), None)
+    return (
+        approval_requester(approval) if approval and to and approval.covers(to.identity) else None
+    )
 
 
-def _identity(action: Action, fact: Fact, versions: tuple[SecretVersion, ...]) -> Identity | None:
+def _identity(
+    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
+) -> Identity | None:
     if isinstance(action, CreateSecret):
         return action.identity
     if isinstance(action, MintGeneration):
         return None
-    identities = (m.identity for m in versions if m.docker_name == fact.docker_secret)
+    identities = (m.identity for m in versions if m.docker_name == subject.docker_secret)
     return next(identities, None)
 
 
-def _by_rotate_on(rotate_on: Request) -> Mapping[str, object]:
+def _rotate_on_requester(rotate_on: RotationRequest) -> Mapping[str, object]:
     fields: dict[str, object] = {
         "kind": "vault",
         "through": "lease.rotate_on",
@@ -277,7 +293,7 @@ def _by_rotate_on(rotate_on: Request) -> Mapping[str, object]:
     return fields | ({"created_by": dict(rotate_on.by)} if rotate_on.by else {})
 
 
-def _by_vault(identity: Identity, world: World) -> Mapping[str, object]:
+def _vault_requester(identity: Identity, world: World) -> Mapping[str, object]:
     """Return the version in Vault that caused an act, with its author if Vault reports one."""
     document = world.vault.paths.get(identity.source)
     fields: dict[str, object] = {
@@ -297,7 +313,11 @@ def _created(action: Action) -> str:
     """Return when Vault created the version that a Docker secret is created or adopted for."""
     if isinstance(action, CreateSecret):
         return action.identity.created
-    return action.adopts.created if isinstance(action, Annotate) and action.adopts else ""
+    return (
+        action.adopted_identity.created
+        if isinstance(action, Annotate) and action.adopted_identity
+        else ""
+    )
 
 
 def _content(outcome: Outcome, view: SwarmView) -> dict[str, object]:
@@ -305,8 +325,8 @@ def _content(outcome: Outcome, view: SwarmView) -> dict[str, object]:
     action, dates = outcome.action, outcome.content_dates
     if isinstance(action, Annotate):
         dates = action.content_dates
-        version = view.mirror_by_id.get(action.secret_id)
-        if version and action.transition == Event.GOOD:
+        version = view.version_by_id.get(action.secret_id)
+        if version and action.log_event == Event.GOOD:
             dates = version.dated  # a create whose answer was lost has no record of them
     if dates is None or outcome.result != Result.DONE:
         return {}
@@ -317,24 +337,26 @@ def _content(outcome: Outcome, view: SwarmView) -> dict[str, object]:
     }
 
 
-def by_wish(request: OperatorRequest) -> Mapping[str, object]:
+def operator_requester(request: OperatorRequest) -> Mapping[str, object]:
     """Return an operator's request as a record's ``asked_by``."""
-    return _by(str(request.do), request.by, request.why, request.at)
+    return _requester_fields(str(request.do), request.by, request.why, request.at)
 
 
-def by_approval(approval: Approval) -> Mapping[str, object]:
+def approval_requester(approval: Approval) -> Mapping[str, object]:
     """Return an operator's approval in the form that records use."""
-    by = _by("approve", approval.by, approval.why, approval.at)
+    by = _requester_fields("approve", approval.by, approval.why, approval.at)
     windows = {"outside_windows": True} if approval.outside_windows else {}
     return {**by, "version": approval.version, **windows}
 
 
-def _by(command: str, name: str, reason: str, at: str) -> Mapping[str, object]:
+def _requester_fields(command: str, name: str, reason: str, at: str) -> Mapping[str, object]:
     fields = {"kind": "operator", "command": command, "name": name, "reason": reason, "at": at}
     return {key: value for key, value in fields.items() if value}
 
 
-def tasks_of(name: str, versions: tuple[SecretVersion, ...], view: SwarmView) -> list[Body]:
+def task_counts_by_node(
+    name: str, versions: tuple[SecretVersion, ...], view: SwarmView
+) -> list[RecordBody]:
     """Return how many tasks have which version on which node.
 
     Args:
@@ -354,9 +376,9 @@ def tasks_of(name: str, versions: tuple[SecretVersion, ...], view: SwarmView) ->
     ]
 
 
-def asked(
+def new_request_records(
     author: Author, former: SwarmView | None, view: SwarmView, at: float, since: str = ""
-) -> Iterator[Body]:
+) -> Iterator[RecordBody]:
     """Yield record bodies for the requests that operators made since the previous view.
 
     Args:
@@ -383,20 +405,34 @@ def _operator_commands(view: SwarmView) -> dict[tuple[str, object], Mapping[str,
     """
     commands = (
         *(
-            (name, by_wish(request))
+            (name, operator_requester(request))
             for name, first in view.wishes.items()
             for request in (first, *first.then)
         ),
-        *((name, _by("pause", p.by, p.why, p.at)) for name, p in view.pauses.items()),
-        *((name, by_approval(approval)) for name, approval in view.approvals.items()),
-        *((name, _by("sync --apply-fields", f.by, "", f.at)) for name, f in view.fields.items()),
-        *((name, _by("resume", p.by, p.why, p.at)) for name, p in view.resumed.items()),
+        *((name, _requester_fields("pause", p.by, p.why, p.at)) for name, p in view.pauses.items()),
+        *((name, approval_requester(approval)) for name, approval in view.approvals.items()),
+        *(
+            (name, _requester_fields("sync --apply-fields", f.by, "", f.at))
+            for name, f in view.fields.items()
+        ),
+        *(
+            (name, _requester_fields("resume", p.by, p.why, p.at))
+            for name, p in view.resumed.items()
+        ),
     )
     return {(name, frozenset(by.items())): by for name, by in commands}
 
 
 def _is_later(at: str, since: str) -> bool:
     try:
-        return bool(since) and instant(at) > instant(since)
+        return bool(since) and parse_nanoseconds(at) > parse_nanoseconds(since)
     except ValueError:
         return False
+
+
+# Former names, which are released.
+acts_of = records_of_outcome
+by_wish = operator_requester
+by_approval = approval_requester
+tasks_of = task_counts_by_node
+asked = new_request_records

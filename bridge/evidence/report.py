@@ -7,15 +7,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from bridge.encode import csv_text, markdown, markdown_code
-from bridge.evidence.chain import Record, Verdict
-from bridge.evidence.histories import History, Rotation, histories_of
-from bridge.evidence.reader import RecordFilter, moment_of
+from bridge.evidence.chain import ChainVerdict, Record
+from bridge.evidence.histories import RecordedRotation, SecretHistory, histories_of
+from bridge.evidence.reader import RecordFilter, record_time
 from bridge.evidence.validity import Validity
-from bridge.model.text.times import duration_text, known_moment, timestamp
+from bridge.model.text.times import duration_text, parse_seconds_or_none, timestamp
 from bridge.model.vault.view import writer_of
-from bridge.model.versions.overlap import Window
+from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.version_name import VersionName
-from bridge.report.terminal.rows import few
+from bridge.report.terminal.rows import abbreviated_list
 
 COLUMNS = (
     "seq",
@@ -36,13 +36,13 @@ COLUMNS = (
 )
 """The columns of CSV."""
 
-SHORT = ("seq", "at", "act", "secret", "version", "former", "service", "asked_by")
+TABLE_COLUMNS = ("seq", "at", "act", "secret", "version", "former", "service", "asked_by")
 """The columns of the table, which has to fit on a terminal."""
 
 
 def row_of(record: Record, columns: Sequence[str] = COLUMNS) -> list[str]:
     """Return a record as a row of texts."""
-    cells = {**record, "asked_by": who(record.get("asked_by"))}
+    cells = {**record, "asked_by": describe_requester(record.get("asked_by"))}
     if record.get("unchanged") is True:
         cells["unchanged"] = "true"
         if "unchanged" not in columns:
@@ -55,7 +55,7 @@ def csv_of(records: Iterable[Record]) -> str:
     return csv_text([COLUMNS, *map(row_of, records)])
 
 
-def who(
+def describe_requester(
     asked_by: object, text: Callable[[str], str] = str, code: Callable[[str], str] = "`{}`".format
 ) -> str:
     """Describe who requested an action. ``text`` and ``code`` encode the record's own strings."""
@@ -91,7 +91,7 @@ def _rotate_on_text(
     asked_by: Mapping[str, object], text: Callable[[str], str], code: Callable[[str], str]
 ) -> str:
     """Describe the version of another path that requested a credential, with its time."""
-    created = known_moment(str(asked_by.get("created", "")))
+    created = parse_seconds_or_none(str(asked_by.get("created", "")))
     version = text(f"version {asked_by.get('version')} of {asked_by.get('source')}")
     return f"{version} ({code(str(asked_by['through']))}) of {_time(created)}"
 
@@ -100,7 +100,7 @@ def _rotate_on_text(
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Report:
+class AuditReport:
     """The input of a page for auditors.
 
     Attributes:
@@ -111,7 +111,7 @@ class Report:
         checked: Sentences that say which checks were made and which were not.
     """
 
-    verdict: Verdict
+    verdict: ChainVerdict
     wanted: RecordFilter
     limits: Mapping[str, float | None]
     made: float
@@ -124,12 +124,12 @@ class Report:
         return self.made if until is None else min(until, self.made)
 
     @property
-    def unrecorded(self) -> str | None:
+    def unrecorded_period(self) -> str | None:
         """The part of the period that lies before the first record, as "from … to …"."""
         since = self.wanted.since
         if since is None and self.wanted.until is None:
             return None  # the period begins with the first record
-        first = next(filter(None, map(moment_of, self.verdict.records)), None)
+        first = next(filter(None, map(record_time, self.verdict.records)), None)
         if first is None or first >= self.end:
             start = "its start" if since is None else timestamp(since)
             return f"from {start} to {timestamp(self.end)}, which is the whole period"
@@ -138,7 +138,7 @@ class Report:
         return None
 
 
-def page_of(report: Report) -> str:
+def page_of(report: AuditReport) -> str:
     """Return a page in Markdown.
 
     As in ``status``, the age of a version counts from when its content was first written, also
@@ -147,9 +147,9 @@ def page_of(report: Report) -> str:
     return "\n".join(_page(report)) + "\n"
 
 
-def _page(report: Report) -> Iterator[str]:
+def _page(report: AuditReport) -> Iterator[str]:
     verdict, record_filter = report.verdict, report.wanted
-    shown = [record for record in verdict.records if record_filter.takes(record)]
+    shown = [record for record in verdict.records if record_filter.matches(record)]
     yield "# Rotations of secrets: evidence"
     yield ""
     first, last = (shown[0].get("at"), shown[-1].get("at")) if shown else ("-", "-")
@@ -160,7 +160,7 @@ def _page(report: Report) -> Iterator[str]:
             "the first record" if record_filter.since is None else timestamp(record_filter.since)
         )
         yield f"The period is from {since} to {timestamp(report.end)}."
-    histories = histories_of(record_filter.past_of(verdict.records))
+    histories = histories_of(record_filter.history_records(verdict.records))
     in_period = {str(record.get("rotation")) for record in shown}
     yield from _summary(report, histories, in_period)
     yield from _wholeness_section(report)
@@ -177,7 +177,7 @@ def _page(report: Report) -> Iterator[str]:
     )
 
 
-def _wholeness_section(report: Report) -> Iterator[str]:
+def _wholeness_section(report: AuditReport) -> Iterator[str]:
     verdict = report.verdict
     yield ""
     yield "## Is the evidence whole?"
@@ -188,29 +188,34 @@ def _wholeness_section(report: Report) -> Iterator[str]:
         yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
     elif verdict.unverified:
         yield f"**Not verified.** The {len(verdict.records)} records show no fault, but:"
-    elif verdict.losses and not report.unrecorded:
+    elif verdict.losses and not report.unrecorded_period:
         yield "Yes, in this period. Versions and ages that date from outside it may lack records."
-    elif report.unrecorded:
+    elif report.unrecorded_period:
         yield f"**Not for this period.** The {len(verdict.records)} records have no gap, but:"
     else:
         yield f"Yes: {len(verdict.records)} records follow one another without a gap."
     yield ""
-    if report.unrecorded:
-        yield f"- **There are no records** {report.unrecorded}. Nothing is known about that time."
+    if report.unrecorded_period:
+        yield (
+            f"- **There are no records** {report.unrecorded_period}. "
+            "Nothing is known about that time."
+        )
     yield from (f"- **Not verified:** {markdown(gap)}" for gap in verdict.unverified)
     yield from (f"- {markdown(note)}" for note in (*report.checked, *verdict.notes))
 
 
-def _summary(report: Report, histories: Sequence[History], in_period: set[str]) -> Iterator[str]:
+def _summary(
+    report: AuditReport, histories: Sequence[SecretHistory], in_period: set[str]
+) -> Iterator[str]:
     """Yield the totals, and the secrets that need an auditor's attention."""
     with_rotations = [history for history in histories if history.rotations]
-    counted = {h.secret: _counted(h, in_period, report) for h in with_rotations}
+    counted = {h.secret: _rotations_in_period(h, in_period, report) for h in with_rotations}
     versions = [rotation for secret_rotations in counted.values() for rotation in secret_rotations]
     secrets = counted.keys() | report.limits.keys()
     yield from ("", "## Summary", "")
-    yield f"- Evidence: {_wholeness(report)}."
-    if report.unrecorded:
-        yield f"- **No records** {report.unrecorded}."
+    yield f"- Evidence: {_integrity_text(report)}."
+    if report.unrecorded_period:
+        yield f"- **No records** {report.unrecorded_period}."
     signed = report.verdict.signed
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
@@ -218,15 +223,15 @@ def _summary(report: Report, histories: Sequence[History], in_period: set[str]) 
     unrevoked = {h.secret for h in histories if any(v.outlives_revocation for v in h.unrevoked)}
     if unrevoked:
         yield f"- **A credential that was to be revoked may still be valid:** {_names(unrevoked)}."
-    yield from _against_policy(report, with_rotations, secrets)
+    yield from _max_age_violations(report, with_rotations, secrets)
 
 
-def _rotation_counts(versions: Sequence[Rotation], secrets: set[str]) -> Iterator[str]:
+def _rotation_counts(versions: Sequence[RecordedRotation], secrets: set[str]) -> Iterator[str]:
     rotations = [rotation for rotation in versions if rotation.is_rotation]
     outcomes = Counter(map(_result, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
-    if first := sum(rotation.first for rotation in versions):
+    if first := sum(rotation.is_first_version for rotation in versions):
         yield f"- First versions, which are no rotations: {first}."
     if unchanged := len(versions) - len(rotations) - first:
         yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
@@ -234,20 +239,20 @@ def _rotation_counts(versions: Sequence[Rotation], secrets: set[str]) -> Iterato
     yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
 
 
-def _wholeness(report: Report) -> str:
+def _integrity_text(report: AuditReport) -> str:
     if report.verdict.faults:
         return "**not whole**, so the figures below are not reliable"
     if report.verdict.unverified:
         return "**not verified**, so the figures below may be incomplete"
-    if report.unrecorded:
+    if report.unrecorded_period:
         return (
             "**does not cover the period**, so the figures below leave out the time without records"
         )
     return "whole"
 
 
-def _against_policy(
-    report: Report, histories: Sequence[History], secrets: set[str]
+def _max_age_violations(
+    report: AuditReport, histories: Sequence[SecretHistory], secrets: set[str]
 ) -> Iterator[str]:
     """Yield the secrets that exceeded ``max_age`` in the period, and those not judged."""
     late, judged = set[str](), set[str]()
@@ -261,23 +266,25 @@ def _against_policy(
     yield f"- Without a `max_age`, or with an unknown age: {_names(secrets - late - judged)}."
 
 
-def _ages(history: History, report: Report) -> Iterator[float | None]:
+def _ages(history: SecretHistory, report: AuditReport) -> Iterator[float | None]:
     """Yield the age of each version when it was replaced in the period, or at the period's end."""
     for number, rotation in enumerate(history.rotations):
         if rotation.formers and rotation.good and rotation.good >= (report.wanted.since or 0):
-            yield history.age_before(number)
+            yield history.age_of_replaced_content(number)
     if history.unused is None and history.forgotten is None:
-        created = history.oldest.ages_from
+        created = history.oldest.content_created_at
         yield None if created is None else report.end - created
         if not history.in_use and not history.oldest.adopted:
             yield None  # services may have a version from before the records
 
 
 def _names(names: set[str]) -> str:
-    return markdown(few(sorted(names))) or "none"
+    return markdown(abbreviated_list(sorted(names))) or "none"
 
 
-def _counted(history: History, in_period: set[str], report: Report) -> list[Rotation]:
+def _rotations_in_period(
+    history: SecretHistory, in_period: set[str], report: AuditReport
+) -> list[RecordedRotation]:
     """Return the rotations that began in the period, so that no two periods count the same one."""
     since = report.wanted.since or 0
     return [
@@ -288,7 +295,7 @@ def _counted(history: History, in_period: set[str], report: Report) -> list[Rota
 
 
 def _secret_sections(
-    report: Report, all_histories: Sequence[History], in_period: set[str]
+    report: AuditReport, all_histories: Sequence[SecretHistory], in_period: set[str]
 ) -> Iterator[str]:
     """Yield a section for each secret, and one for the commands that concern all secrets.
 
@@ -314,7 +321,9 @@ def _policy(secret: str, limits: Mapping[str, float | None]) -> str:
     return f"Policy: `max_age` {duration_text(limit)}." if limit else "Policy: no `max_age`."
 
 
-def _secret_section(history: History, in_period: set[str], report: Report) -> Iterator[str]:
+def _secret_section(
+    history: SecretHistory, in_period: set[str], report: AuditReport
+) -> Iterator[str]:
     """Yield the section about one secret.
 
     Args:
@@ -326,12 +335,12 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     yield f"## {markdown(history.secret)}"
     yield ""
     policy = _policy(history.secret, report.limits)
-    counted = _counted(history, in_period, report)
+    counted = _rotations_in_period(history, in_period, report)
     count = len(counted)
     yield f"{policy} {_totals(counted)}.{_final_age(history, limit, report.end)}"
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
-        yield from _uncounted(rotation)
+        yield from _non_rotation_lines(rotation)
     if len(rows) > count:
         yield from ("", f"The table also has {len(rows) - count} that began before the period.")
     if rows:
@@ -344,11 +353,11 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     for number, rotation in rows:
         cells = (
             _rotation_cell(rotation),
-            who(rotation.asked_by, markdown, markdown_code) or "-",
+            describe_requester(rotation.asked_by, markdown, markdown_code) or "-",
             _time(rotation.created),
             _time(rotation.good),
-            _age(history.age_before(number), limit),
-            _both_valid(rotation, history.both_valid(number)),
+            _age(history.age_of_replaced_content(number), limit),
+            _overlap_text(rotation, history.overlaps_of(number)),
             _outcome(rotation),
         )
         yield f"| {' | '.join(cells)} |"
@@ -358,22 +367,22 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
     yield from _listed("Failures, and how they ended:", sorted(failures, key=_leading_time))
 
 
-def _uncounted(rotation: Rotation) -> Iterator[str]:
+def _non_rotation_lines(rotation: RecordedRotation) -> Iterator[str]:
     if rotation.start is None:
         origin = "was adopted" if rotation.adopted else "is older than these records"
-    elif rotation.first:
+    elif rotation.is_first_version:
         origin = "is the first one"
     else:
         return
     for name in rotation.version_names:
-        yield from ("", f"{_spelled([name], 'Version')} {origin}, and is not counted.")
+        yield from ("", f"{_version_names_text([name], 'Version')} {origin}, and is not counted.")
 
 
-def _spelled(names: Iterable[VersionName], word: str) -> str:
-    return markdown(" or ".join(name.spelled(word) for name in names))
+def _version_names_text(names: Iterable[VersionName], word: str) -> str:
+    return markdown(" or ".join(name.with_version_word(word) for name in names))
 
 
-def _rotation_cell(rotation: Rotation) -> str:
+def _rotation_cell(rotation: RecordedRotation) -> str:
     docker_name = rotation.version_names[0].docker_name
     text = markdown_code(rotation.name)
     return f"{text} as {markdown(docker_name)}" if docker_name else text
@@ -383,13 +392,13 @@ def _leading_time(line: str) -> str:
     return line.partition(" ")[0]
 
 
-def _totals(counted: Sequence[Rotation]) -> str:
-    unchanged = sum(rotation.unchanged and not rotation.first for rotation in counted)
+def _totals(counted: Sequence[RecordedRotation]) -> str:
+    unchanged = sum(rotation.unchanged and not rotation.is_first_version for rotation in counted)
     text = f"{sum(rotation.is_rotation for rotation in counted)} rotations"
     return f"{text}, and {unchanged} versions with unchanged content" if unchanged else text
 
 
-def _final_age(history: History, limit: float | None, end: float) -> str:
+def _final_age(history: SecretHistory, limit: float | None, end: float) -> str:
     """Return how old the version in use is at the end of the period, compared with ``max_age``.
 
     A secret that is not in use any more does not get older.
@@ -401,18 +410,18 @@ def _final_age(history: History, limit: float | None, end: float) -> str:
     oldest = history.oldest
     which = "oldest version in use" if history.in_use else "newest version"
     names = history.names_of(oldest.version, len(history.rotations))
-    text = f" At {_time(end)} the {which} is {_spelled(names, '')}"
-    if oldest.ages_from is None:
+    text = f" At {_time(end)} the {which} is {_version_names_text(names, '')}"
+    if oldest.content_created_at is None:
         return f"{text}; the records do not show when Vault created it."
-    age = _age(max(0.0, end - oldest.ages_from), limit)
-    if oldest.ages_from != oldest.created:
+    age = _age(max(0.0, end - oldest.content_created_at), limit)
+    if oldest.content_created_at != oldest.created:
         return f"{text}, with content of {_content_date(oldest)}: {age}."
     return f"{text}, created {_time(oldest.created)}: {age}."
 
 
-def _content_date(rotation: Rotation) -> str:
+def _content_date(rotation: RecordedRotation) -> str:
     file = f" (file {markdown(rotation.oldest_file)})" if rotation.oldest_file else ""
-    return f"{_time(rotation.ages_from)}{file}"
+    return f"{_time(rotation.content_created_at)}{file}"
 
 
 def _listed(title: str, items: Iterable[str]) -> list[str]:
@@ -421,19 +430,23 @@ def _listed(title: str, items: Iterable[str]) -> list[str]:
     return ["", title, "", *lines] if lines else []
 
 
-def _commands(history: History, since: float | None) -> list[str]:
+def _commands(history: SecretHistory, since: float | None) -> list[str]:
     commands = ((at, by) for at, by in history.commands if since is None or at >= since)
-    items = (f"{timestamp(at)} {who(by, markdown, markdown_code)}" for at, by in commands)
+    items = (
+        f"{timestamp(at)} {describe_requester(by, markdown, markdown_code)}" for at, by in commands
+    )
     return _listed("Commands of operators:", items)
 
 
-def _moves(history: History, since: float | None) -> Iterator[str]:
+def _moves(history: SecretHistory, since: float | None) -> Iterator[str]:
     for at, message in history.moves:
         if since is None or at >= since:
             yield f"{timestamp(at)} {markdown(message)}"
 
 
-def _failures(history: History, shown: Sequence[tuple[int, Rotation]]) -> Iterator[str]:
+def _failures(
+    history: SecretHistory, shown: Sequence[tuple[int, RecordedRotation]]
+) -> Iterator[str]:
     for number, rotation in shown:
         for at, service, message in rotation.failures:
             on_service = f" on {markdown(service)}" if service else ""
@@ -442,38 +455,38 @@ def _failures(history: History, shown: Sequence[tuple[int, Rotation]]) -> Iterat
             yield f"{timestamp(at)} {name}{on_service}: {markdown(message)} ({resolution})"
 
 
-def _failed_revocations(history: History, since: float | None) -> Iterator[str]:
+def _failed_revocations(history: SecretHistory, since: float | None) -> Iterator[str]:
     """Yield the failed revocations of the credentials that lasted into the period."""
     for validity in history.unrevoked:
-        if validity.ended is not None and validity.ended < (since or 0):
+        if validity.invalid_at is not None and validity.invalid_at < (since or 0):
             continue
         name = markdown_code(validity.rotation)
-        unconfirmed = (validity.revoked or 0.0, "its revocation is not confirmed")
+        unconfirmed = (validity.revoked_at or 0.0, "its revocation is not confirmed")
         for at, message in validity.failures or [unconfirmed]:
-            yield f"{timestamp(at)} {name}: {markdown(message)} ({_end_of(validity)})"
+            yield f"{timestamp(at)} {name}: {markdown(message)} ({_invalidation_text(validity)})"
 
 
-def _end_of(validity: Validity) -> str:
-    if validity.ended is None:
+def _invalidation_text(validity: Validity) -> str:
+    if validity.invalid_at is None:
         return "not ended yet: it may still be valid"
     # `vault lease revoke -force` removes a lease and leaves its user, so no more is claimed.
-    return f"gone from Vault since {_time(validity.ended)}"
+    return f"gone from Vault since {_time(validity.invalid_at)}"
 
 
-def _resolution(history: History, number: int, service: str, at: float) -> str:
+def _resolution(history: SecretHistory, number: int, service: str, at: float) -> str:
     """Describe how a failure was resolved: by a good version, or else by a rollback.
 
     If the version had been good before, the failure was resolved once the service recovered.
     """
-    good, recovery = history.rotations[number].good, history.back_on(service, at)
+    good, recovery = history.rotations[number].good, history.next_convergence(service, at)
     on_version = ""
     if recovery:
         since, version = recovery
         names = history.names_of(version, number + 1)
-        on_version = f"on {_spelled(names, 'version')} since {_time(since)}"
+        on_version = f"on {_version_names_text(names, 'version')} since {_time(since)}"
     if on_version and good is not None and good < at:
         return f"well {on_version}"
-    next_good = history.ended_by(number, at)
+    next_good = history.first_good_after_failure(number, at)
     if next_good:
         return f"ended with {markdown_code(next_good.name)}, good {_time(next_good.good)}"
     return f"back {on_version}; none after it is good yet" if on_version else "not ended yet"
@@ -486,14 +499,14 @@ def _age(seconds: float | None, limit: float | None) -> str:
     return f"{text}, **longer than the policy**" if limit and seconds > limit else text
 
 
-def _both_valid(rotation: Rotation, windows: Sequence[Window]) -> str:
+def _overlap_text(rotation: RecordedRotation, windows: Sequence[Overlap]) -> str:
     """Return the periods of a rotation. A failed version has one only if a service worked on it."""
     if not windows or (rotation.failed and not rotation.converged):
         return "-"
     return ("on some services: " if rotation.failed else "") + "; ".join(map(_window, windows))
 
 
-def _window(window: Window) -> str:
+def _window(window: Overlap) -> str:
     if window.end is None:
         return f"from {timestamp(window.begin)} on"
     span = _span(window.end - window.begin)
@@ -507,9 +520,9 @@ def _span(seconds: float) -> str:
     return f"{seconds / hour:.1f} hours" if seconds >= 2 * hour else f"{seconds:.0f} s"
 
 
-def _outcome(rotation: Rotation) -> str:
+def _outcome(rotation: RecordedRotation) -> str:
     """Describe a rotation's outcome: good or failed, followed by any operator's intervention."""
-    after = ", after failures" if rotation.good is not None and rotation.failed_first else ""
+    after = ", after failures" if rotation.good is not None and rotation.failed_before_good else ""
     if rotation.is_complete and rotation.unrevoked:
         after += ", after a failed revocation"
     result = _result(rotation)
@@ -520,7 +533,7 @@ def _outcome(rotation: Rotation) -> str:
     return f"{result}{after}{_by_operator(rotation)}"
 
 
-def _result(rotation: Rotation) -> str:
+def _result(rotation: RecordedRotation) -> str:
     if rotation.is_complete:
         return "good"
     if rotation.good is not None:
@@ -533,7 +546,7 @@ def _result(rotation: Rotation) -> str:
     return "came with a deploy" if rotation.reached_service else "not rolled out"
 
 
-def _by_operator(rotation: Rotation) -> str:
+def _by_operator(rotation: RecordedRotation) -> str:
     """Return who rolled services back from a version, or set it aside while none had to move."""
     if rotation.aside is not None:
         verb = "rolled back" if rotation.left else "set aside"
@@ -547,3 +560,8 @@ def _by_operator(rotation: Rotation) -> str:
 
 def _time(at: float | None) -> str:
     return "-" if at is None else timestamp(at)
+
+
+# Former names, which are released.
+who = describe_requester
+Report = AuditReport

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from bridge.evidence.chain import Record
-from bridge.evidence.reader import moment_of
+from bridge.evidence.reader import record_time
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 
-FIRST_TRY = 5.0
+FIRST_TRY_SECONDS = 5.0
 """Seconds within which a confirmed end is that of Vault's first try; the second comes after 10."""
 
 _CREATIONS = frozenset((Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED))
@@ -26,7 +26,7 @@ _REVOCATIONS = frozenset(
         Event.STATIC_ROLE_ROTATED,
     )
 )
-_ENDS = frozenset(
+_INVALIDATIONS = frozenset(
     (
         Event.CERTIFICATE_REVOKED,
         Event.STATIC_ROLE_ROTATED,
@@ -34,7 +34,9 @@ _ENDS = frozenset(
         Event.CREDENTIAL_ENDED,
     )
 )
-_OF_CREDENTIALS = _REVOCATIONS | _ENDS | {Event.MINTED, Event.CUSTODY_PERMANENT, Event.RETIRING}
+_OF_CREDENTIALS = (
+    _REVOCATIONS | _INVALIDATIONS | {Event.MINTED, Event.CUSTODY_PERMANENT, Event.RETIRING}
+)
 
 
 def is_failed_revocation(record: Record) -> bool:
@@ -49,10 +51,10 @@ class Validity:
     Attributes:
         rotation: Name of its rotation; empty if the records have none.
         since: The time of its first record.
-        has_end: Whether it is a credential whose end the bridge looks up, unlike a KV value; None
-            if the records do not say.
-        ended: When it was seen to be invalid; None if it was not.
-        revoked: When Vault first accepted a request to revoke its lease.
+        is_expiry_observable: Whether it is a credential whose end the bridge looks up, unlike a KV
+            value; None if the records do not say.
+        invalid_at: When it was seen to be invalid; None if it was not.
+        revoked_at: When Vault first accepted a request to revoke its lease.
         failures: The time and message of each failure to revoke it.
         untracked: Whether the bridge has stopped looking it up without seeing its end.
     """
@@ -60,51 +62,52 @@ class Validity:
     version: int
     rotation: str = ""
     since: float
-    has_end: bool | None = None
-    ended: float | None = None
-    revoked: float | None = None
+    is_expiry_observable: bool | None = None
+    invalid_at: float | None = None
+    revoked_at: float | None = None
     failures: list[tuple[float, str]] = field(default_factory=list)
     untracked: bool = False
 
     @property
     def outlives_revocation(self) -> bool:
         """Whether it was to be revoked, and was not seen to end."""
-        return self.ended is None and (self.revoked is not None or bool(self.failures))
+        return self.invalid_at is None and (self.revoked_at is not None or bool(self.failures))
 
-    def take(self, record: Record, at: float) -> None:
+    def add_record(self, record: Record, at: float) -> None:
         """Add a record about this version."""
         act = record.get("act")
         if act in _OF_CREDENTIALS:
-            self.has_end = True
+            self.is_expiry_observable = True
         if is_failed_revocation(record):
-            self._take_failure(str(record.get("message", "")), at)
+            self._add_failure(str(record.get("message", "")), at)
         elif record.get("outcome") == "done":
-            self._take_success(record, at)
+            self._add_success(record, at)
 
-    def _take_failure(self, message: str, at: float) -> None:
-        self.ended = None  # Vault still has it, whatever was assumed before
+    def _add_failure(self, message: str, at: float) -> None:
+        self.invalid_at = None  # Vault still has it, whatever was assumed before
         if all(message != earlier for _, earlier in self.failures):  # each leader repeats it
             self.failures.append((at, message))
 
-    def _take_success(self, record: Record, at: float) -> None:
+    def _add_success(self, record: Record, at: float) -> None:
         act = record.get("act")
         if record.get("unconfirmed"):
             self.untracked = True
-        elif act in _ENDS or (act == Event.PRUNED and not self.untracked):
-            self.end(at)  # no credential is pruned before its end, whose record a crash may lose
+        elif act in _INVALIDATIONS or (act == Event.PRUNED and not self.untracked):
+            # no credential is pruned before its end, whose record a crash may lose
+            self.mark_invalid(at)
         elif act == Event.LEASE_SHORTENED:
-            self.ended = None  # a standby that lagged has missed it before
-        elif act == Event.LEASE_REVOKED and self.revoked is None:
-            self.revoked = at
-        elif act in (Event.MIRRORED, Event.UNUSED) and self.has_end is None:
-            self.has_end = False
+            self.invalid_at = None  # a standby that lagged has missed it before
+        elif act == Event.LEASE_REVOKED and self.revoked_at is None:
+            self.revoked_at = at
+        elif act in (Event.MIRRORED, Event.UNUSED) and self.is_expiry_observable is None:
+            self.is_expiry_observable = False
 
-    def end(self, at: float) -> None:
+    def mark_invalid(self, at: float) -> None:
         """Note that it was seen to be invalid."""
-        if self.ended is not None:
+        if self.invalid_at is not None:
             return
-        at_once = self.revoked is not None and at <= self.revoked + FIRST_TRY
-        self.ended = self.revoked if at_once and not self.failures else at
+        at_once = self.revoked_at is not None and at <= self.revoked_at + FIRST_TRY_SECONDS
+        self.invalid_at = self.revoked_at if at_once and not self.failures else at
 
 
 class Validities:
@@ -114,37 +117,39 @@ class Validities:
         self._by_number: dict[int, list[Validity]] = {}
         self._issues: bool | None = None
         for record in records:
-            at, number = moment_of(record), record.get("version")
+            at, number = record_time(record), record.get("version")
             if at is not None and isinstance(number, int):
-                self._take(record, number, at)
+                self._add_record(record, number, at)
 
     def __iter__(self) -> Iterator[Validity]:
         return (validity for same in self._by_number.values() for validity in same)
 
-    def of(self, number: int, at: float) -> Validity:
+    def validity_at(self, number: int, at: float) -> Validity:
         """Return the validity of the version that had a number at a time."""
         same = self._by_number.get(number) or [Validity(version=number, since=at)]
         return same[max(0, bisect_right(same, at, key=lambda validity: validity.since) - 1)]
 
-    def has_end(self, validity: Validity) -> bool:
+    def is_expiry_observable(self, validity: Validity) -> bool:
         """Return whether a version's end can be seen; one before the records is like the first."""
-        return bool(self._issues if validity.has_end is None else validity.has_end)
+        return bool(
+            self._issues if validity.is_expiry_observable is None else validity.is_expiry_observable
+        )
 
-    def _take(self, record: Record, number: int, at: float) -> None:
+    def _add_record(self, record: Record, number: int, at: float) -> None:
         act, rotation = record.get("act"), str(record.get("rotation", ""))
         is_created = act in _CREATIONS and record.get("outcome") == "done"
-        known = self._by_number.get(number)
-        if is_created and known and known[-1].rotation not in ("", rotation):
-            known.append(Validity(version=number, since=at))
+        validities = self._by_number.get(number)
+        if is_created and validities and validities[-1].rotation not in ("", rotation):
+            validities.append(Validity(version=number, since=at))
         validity = self._latest(number, at)
         if is_created or act in _OF_CREDENTIALS:
             validity.rotation = rotation
-        validity.take(record, at)
+        validity.add_record(record, at)
         if is_created and self._issues is None:
             self._issues = act == Event.MINTED
         if record.get("outcome") == "done":
             for lost in _seen_invalid(record, number):
-                self._latest(lost, at).end(at)
+                self._latest(lost, at).mark_invalid(at)
 
     def _latest(self, number: int, at: float) -> Validity:
         return self._by_number.setdefault(number, [Validity(version=number, since=at)])[-1]

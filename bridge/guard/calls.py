@@ -13,38 +13,44 @@ from urllib.parse import parse_qsl
 
 from bridge import __version__
 from bridge.guard import shown
-from bridge.guard.engine import Engine
+from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.quota import TreeQuota
-from bridge.guard.refusals import EngineError, Outdated, Refused, Rule
+from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, OutdatedObject
 from bridge.guard.requests import COUNTS, count_in, field, labels_in, references_in
 from bridge.guard.rules import (
-    Rules,
+    GuardRules,
     check_saved_labels,
     inherited_labels,
     new_baselines,
     new_saved_labels,
 )
-from bridge.guard.shown import Json, bridge_labels, only
-from bridge.guard.writes import Verb, Write, as_lease_write, changed_labels, changed_references
+from bridge.guard.shown import Json, bridge_labels, filter_fields
+from bridge.guard.writes import (
+    AllowedWrite,
+    Verb,
+    as_lease_write,
+    changed_labels,
+    changed_references,
+)
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.stored.alias import labels_of_others
+from bridge.model.stored.alias import foreign_labels
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
-from bridge.model.swarm.service import STACK, Reference
+from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import INSTANCE, WOKEN
 
 _ID = re.compile("[a-z0-9]{25}")
 _CONFIG_DATA = base64.b64encode(b"vault-swarm-bridge keeps its data in the labels\n").decode()
 
 
-def answer(
-    rules: Rules,
-    engine: Engine,
+def handle_request(
+    rules: GuardRules,
+    engine: GuardEngineConnection,
     method: str,
     target: str,
     content: bytes,
     *,
-    record: Callable[[Write], None] = lambda _: None,
+    record: Callable[[AllowedWrite], None] = lambda _: None,
     quota: TreeQuota | None = None,
 ) -> Any:
     """Return the JSON that answers a request, or an iterator of it for a stream.
@@ -73,65 +79,69 @@ def answer(
                 quota=quota or TreeQuota(),
             )
             return handler(call)
-    raise Refused(Rule.CALL, f"the bridge needs no such {method} request")
+    raise GuardRefusal(GuardRule.CALL, f"the bridge needs no such {method} request")
 
 
 def _parsed(content: bytes) -> object:
     try:
         return json.loads(content)
     except (ValueError, RecursionError):
-        raise Refused(Rule.BODY, "the body is no JSON") from None
+        raise GuardRefusal(GuardRule.BODY, "the body is no JSON") from None
 
 
 @dataclass(frozen=True, kw_only=True)
 class _Call:
     """One request whose URL is one of ``engine_rights``, which also fixes the query's form."""
 
-    rules: Rules
-    engine: Engine
+    rules: GuardRules
+    engine: GuardEngineConnection
     object_id: str
     query: dict[str, str]
     body: object
-    record: Callable[[Write], None]
+    record: Callable[[AllowedWrite], None]
     quota: TreeQuota
 
     # --- reading ---------------------------------------------------------------------------------
 
     def version(self) -> Any:
-        return only(self._get("/version"), shown.VERSION) | {rights.GUARDED: __version__}
+        return filter_fields(self._get("/version"), shown.VERSION) | {
+            rights.GUARD_VERSION_KEY: __version__
+        }
 
     def services(self) -> Any:
-        return list(map(shown.service, self._get("/services", **self.query)))
+        return list(map(shown.visible_service, self._get("/services", **self.query)))
 
     def service(self) -> Any:
-        return shown.service(self._get(f"/services/{self.object_id}"))
+        return shown.visible_service(self._get(f"/services/{self.object_id}"))
 
     def tasks(self) -> Any:
-        return only(self._get("/tasks", **self.query), shown.TASK)
+        return filter_fields(self._get("/tasks", **self.query), shown.TASK)
 
     def nodes(self) -> Any:
-        return only(self._get("/nodes"), shown.NODE)
+        return filter_fields(self._get("/nodes"), shown.NODE)
 
     def secrets(self) -> Any:
-        return [shown.secret(raw, self.rules.instance) for raw in self._get("/secrets")]
+        return [shown.visible_secret(raw, self.rules.instance) for raw in self._get("/secrets")]
 
     def secret(self) -> Any:
-        return shown.secret(self._get(f"/secrets/{self.object_id}"), self.rules.instance)
+        return shown.visible_secret(self._get(f"/secrets/{self.object_id}"), self.rules.instance)
 
     def configs(self) -> Any:
         (name,) = json.loads(self.query["filters"])["name"]
         self.rules.check_config(name)
         listed = self._get("/configs", **self.query)  # the filter takes a name's beginning too
-        return only([raw for raw in listed if raw["Spec"]["Name"] == name], shown.CONFIG)
+        return filter_fields([raw for raw in listed if raw["Spec"]["Name"] == name], shown.CONFIG)
 
     def events(self) -> Iterator[Any]:
-        return (only(raw, shown.EVENT) for raw in self.engine.stream("/events", **self.query))
+        return (
+            filter_fields(raw, shown.EVENT) for raw in self.engine.stream("/events", **self.query)
+        )
 
     # --- Docker secrets and configs --------------------------------------------------------------
 
     def create_secret(self) -> Any:
         if field(self.body, dict, "Driver"):
-            raise Refused(Rule.DRIVER, "a Docker secret may have no `Driver`")
+            raise GuardRefusal(GuardRule.DRIVER, "a Docker secret may have no `Driver`")
         name = field(self.body, str, "Name")
         driver = field(self.body, str, "Templating", "Name")
         siblings = self._secrets_of(field(self.body, str, "Labels", SECRET))
@@ -141,7 +151,7 @@ class _Call:
         spec: Json = {"Name": name, "Labels": labels, "Data": field(self.body, str, "Data")}
         if driver:
             spec["Templating"] = {"Name": driver}
-        if siblings or self.rules.is_listed(labels[SECRET]):
+        if siblings or self.rules.has_own_entry(labels[SECRET]):
             return self._create("secret", spec)
         return self._create_first_in_tree(spec)
 
@@ -155,9 +165,9 @@ class _Call:
             index = self._get(f"/secrets/{created['ID']}")["Version"]["Index"]
             if not self.quota.confirm(self.rules, index):
                 self._check_growth(name)
-        except Refused:
+        except GuardRefusal:
             # The quota was used up past this guard, since its latest request.
-            self.record(Write(write=Verb.REMOVE, object=f"secret {spec['Name']}"))
+            self.record(AllowedWrite(write=Verb.REMOVE, object=f"secret {spec['Name']}"))
             self.engine.call("DELETE", f"/secrets/{created['ID']}")
             raise
         except EngineError:
@@ -171,7 +181,7 @@ class _Call:
         filters = json.dumps({"label": [f"{INSTANCE}={self.rules.instance}"]})
         listed = self._get("/secrets", filters=filters)
         others = [each for each in map(_docker_secret, listed) if each.labels.get(SECRET) != name]
-        self.rules.check_growth(others)
+        self.rules.check_tree_quota(others)
         index = max((raw["Version"]["Index"] for raw in listed), default=0)
         self.quota.record_count(self.rules, self.rules.room_in_trees(others) - 1, index)
 
@@ -182,22 +192,22 @@ class _Call:
             # At version 0 the engine compares the data, and never writes.
             self.rules.check_comparison(present)
             spec = raw["Spec"] | {"Data": data}
-            self.record(Write(write=Verb.COMPARE, object=f"secret {present.name}"))
+            self.record(AllowedWrite(write=Verb.COMPARE, object=f"secret {present.name}"))
             self.engine.call("POST", f"/secrets/{present.id}/update", spec, version=0)
             return
-        self._must_be_current(raw)
+        self._require_current_index(raw)
         # Only these are shown, so a guess of any other label's value must fail alike.
-        others = labels_of_others(
-            shown.secret(raw, self.rules.instance)["Spec"].get("Labels") or {}
+        others = foreign_labels(
+            shown.visible_secret(raw, self.rules.instance)["Spec"].get("Labels") or {}
         )
-        labels = labels_in(self.body, present.labels.get(STACK), others=others)
+        labels = labels_in(self.body, present.labels.get(STACK_LABEL), others=others)
         self.rules.check_labels(present, labels)
         if saved := new_saved_labels(present.labels, labels):
             check_saved_labels(saved, self._secrets_of(labels[SECRET]).values())
         self._check_records(present, labels)
-        wanted = _with_others(raw, labels)
-        if STACK not in field(self.body, dict, "Labels"):
-            wanted.pop(STACK, None)  # or `docker stack rm` would remove the secret
+        wanted = _with_foreign_labels(raw, labels)
+        if STACK_LABEL not in field(self.body, dict, "Labels"):
+            wanted.pop(STACK_LABEL, None)  # or `docker stack rm` would remove the secret
         self._write_labels("secret", raw, wanted)
 
     def _check_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
@@ -205,12 +215,12 @@ class _Call:
         if not records:
             return
         if not all(map(_ID.fullmatch, records)):
-            raise Refused(Rule.RECORD, "a roll record must be about the id of a service")
+            raise GuardRefusal(GuardRule.RECORD, "a roll record must be about the id of a service")
         listed = self._get("/services", filters=rights.id_filters("id", records))
         services = {raw["ID"]: raw for raw in listed}
         if not records.keys() <= services.keys():
-            raise Outdated  # the service was removed since the bridge decided
-        named = self._named_by(ref for raw in listed for ref in references_in(raw["Spec"]))
+            raise OutdatedObject  # the service was removed since the bridge decided
+        named = self._secrets_named_by(ref for raw in listed for ref in references_in(raw["Spec"]))
         docker_secrets = named | self._secrets_of(labels[SECRET])
         for service_id, record in records.items():
             self.rules.check_record(labels[SECRET], record, services[service_id], docker_secrets)
@@ -218,7 +228,7 @@ class _Call:
     def remove_secret(self) -> None:
         present = _docker_secret(self._get(f"/secrets/{self.object_id}"))
         self.rules.check_removal(present)
-        self.record(Write(write=Verb.REMOVE, object=f"secret {present.name}"))
+        self.record(AllowedWrite(write=Verb.REMOVE, object=f"secret {present.name}"))
         self.engine.call("DELETE", f"/secrets/{present.id}")
 
     def create_config(self) -> Any:
@@ -230,12 +240,12 @@ class _Call:
     def update_config(self) -> None:
         raw = self._get(f"/configs/{self.object_id}")
         self.rules.check_config(raw["Spec"]["Name"])
-        self._must_be_current(raw)
-        self._write_labels("config", raw, _with_others(raw, labels_in(self.body)))
+        self._require_current_index(raw)
+        self._write_labels("config", raw, _with_foreign_labels(raw, labels_in(self.body)))
 
     def _create(self, kind: str, spec: Json) -> Any:
         self._record_labels(Verb.CREATE, f"{kind} {spec['Name']}", {}, spec["Labels"])
-        return only(self.engine.call("POST", f"/{kind}s/create", spec), shown.CREATED)
+        return filter_fields(self.engine.call("POST", f"/{kind}s/create", spec), shown.CREATED)
 
     def _write_labels(self, kind: str, raw: Json, labels: dict[str, str]) -> None:
         spec = raw["Spec"]
@@ -245,7 +255,7 @@ class _Call:
     def _record_labels(
         self, verb: Verb, subject: str, before: dict[str, str], after: dict[str, str]
     ) -> None:
-        write = Write(write=verb, object=subject, labels=changed_labels(before, after))
+        write = AllowedWrite(write=verb, object=subject, labels=changed_labels(before, after))
         if subject == f"config {lease_config_name(self.rules.instance)}":
             write = as_lease_write(write, before, after)
         self.record(write)
@@ -254,14 +264,14 @@ class _Call:
 
     def update_service(self) -> Any:
         raw = self._get(f"/services/{self.object_id}")
-        self._must_be_current(raw)
+        self._require_current_index(raw)
         spec, after = raw["Spec"], references_in(self.body)
         labels, before = spec.get("Labels") or {}, references_in(spec)
         woken = field(self.body, str, "Labels", WOKEN)
         if woken == labels.get(WOKEN):
             woken = ""
         previous = references_in(raw.get("PreviousSpec") or {})
-        docker_secrets = self._named_by((*before, *previous, *after))
+        docker_secrets = self._secrets_named_by((*before, *previous, *after))
         for reference in after:
             if reference.secret_id not in docker_secrets:
                 raise EngineError(HTTPStatus.NOT_FOUND, "secret not found")
@@ -276,7 +286,7 @@ class _Call:
             _set_references(spec, after)
         if woken:
             spec["Labels"] = labels | {WOKEN: woken}
-        write = Write(
+        write = AllowedWrite(
             write=Verb.UPDATE,
             object=f"service {spec['Name']}",
             labels=WOKEN if woken else "",
@@ -292,9 +302,9 @@ class _Call:
     def _get(self, path: str, **query: str) -> Any:
         return self.engine.call("GET", path, **query)
 
-    def _must_be_current(self, raw: Json) -> None:
+    def _require_current_index(self, raw: Json) -> None:
         if self.query["version"] != str(raw["Version"]["Index"]):
-            raise Outdated
+            raise OutdatedObject
 
     def _write(self, kind: str, raw: Json, spec: Json) -> None:
         """Write an object, unless it has changed since the rules have seen it."""
@@ -302,7 +312,7 @@ class _Call:
             "POST", f"/{kind}s/{raw['ID']}/update", spec, version=raw["Version"]["Index"]
         )
 
-    def _named_by(self, references: Iterable[Reference]) -> dict[str, DockerSecret]:
+    def _secrets_named_by(self, references: Iterable[Reference]) -> dict[str, DockerSecret]:
         ids = sorted({ref.secret_id for ref in references if _ID.fullmatch(ref.secret_id)})
         return self._find_secrets(id=ids) if ids else {}
 
@@ -323,7 +333,7 @@ def _set_references(spec: Json, references: list[Reference]) -> None:
     container["Secrets"] = [as_read.get(ref) or ref.write() for ref in references]
 
 
-def _with_others(raw: Json, labels: dict[str, str]) -> dict[str, str]:
+def _with_foreign_labels(raw: Json, labels: dict[str, str]) -> dict[str, str]:
     """Return new labels of the bridges with those that other tools have given an object."""
     present = raw["Spec"].get("Labels") or {}
     return {key: present[key] for key in present.keys() - bridge_labels(present).keys()} | labels
@@ -335,7 +345,7 @@ def _docker_secret(raw: Json) -> DockerSecret:
     return DockerSecret(raw["ID"], spec["Name"], 0, spec.get("Labels") or {}, driver)
 
 
-_HANDLERS: dict[rights.Right, Callable[[_Call], Any]] = {
+_HANDLERS: dict[rights.EngineRight, Callable[[_Call], Any]] = {
     rights.VERSION: _Call.version,
     rights.SERVICES: _Call.services,
     rights.SERVICE: _Call.service,
@@ -352,3 +362,7 @@ _HANDLERS: dict[rights.Right, Callable[[_Call], Any]] = {
     rights.LABEL_CONFIG: _Call.update_config,
     rights.EVENTS: _Call.events,
 }
+
+
+# Former names, which are released.
+answer = handle_request

@@ -19,7 +19,7 @@ TIMEOUT = 30.0
 """Seconds. A manager without a leader answers only after 20 s."""
 
 
-class Engine(HTTPConnection):
+class GuardEngineConnection(HTTPConnection):
     """One connection, for the calls that serve one request. All raise ``EngineError``.
 
     Attributes:
@@ -88,3 +88,7 @@ def _objects(answer: HTTPResponse) -> Iterator[Any]:
     with answer, suppress(OSError, HTTPException, ValueError):
         for line in answer:
             yield json.loads(line)
+
+
+# Former names, which are released.
+Engine = GuardEngineConnection

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from bridge.guard.rules import Rules
+from bridge.guard.rules import GuardRules
 
 MAX_AGE = 60.0
 """Seconds for which a count is used. Indexes repeat after the swarm is restored from a backup."""
@@ -27,7 +27,7 @@ class _Count:
         latest_index: The highest index that was seen.
     """
 
-    rules: Rules
+    rules: GuardRules
     at: float
     index: int
     last_safe_index: int
@@ -45,7 +45,7 @@ class TreeQuota:
         self._clock = clock
         self._count: _Count | None = None
 
-    def record_count(self, rules: Rules, room: int, index: int) -> None:
+    def record_count(self, rules: GuardRules, room: int, index: int) -> None:
         """Record that ``room`` further secrets were allowed at a version index, or after it."""
         self._count = _Count(
             rules=rules,
@@ -55,14 +55,14 @@ class TreeQuota:
             latest_index=index,
         )
 
-    def is_likely_to_fit(self, rules: Rules) -> bool:
+    def is_likely_to_fit(self, rules: GuardRules) -> bool:
         """Return whether a further secret fits, unless others have written since the latest one."""
         count = self._count
         if count is None or count.rules is not rules or self._clock() > count.at + MAX_AGE:
             return False
         return count.latest_index < count.last_safe_index
 
-    def confirm(self, rules: Rules, index: int) -> bool:
+    def confirm(self, rules: GuardRules, index: int) -> bool:
         """Record the index of a new Docker secret; return whether it is certain to fit."""
         count = self._count
         if count is None or count.rules is not rules:

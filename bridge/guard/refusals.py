@@ -6,7 +6,7 @@ from enum import StrEnum
 from http import HTTPStatus
 
 
-class Rule(StrEnum):
+class GuardRule(StrEnum):
     """The rule that refuses a request, as the log names it."""
 
     CALL = "call"
@@ -21,10 +21,10 @@ class Rule(StrEnum):
     REFERENCES = "references"
 
 
-class Refused(Exception):
+class GuardRefusal(Exception):
     """A request breaks a rule. The message never quotes a value."""
 
-    def __init__(self, rule: Rule, message: str) -> None:
+    def __init__(self, rule: GuardRule, message: str) -> None:
         super().__init__(message)
         self.rule = rule
 
@@ -44,8 +44,14 @@ class NoAnswer(EngineError):
         super().__init__(HTTPStatus.BAD_GATEWAY, message)
 
 
-class Outdated(EngineError):
+class OutdatedObject(EngineError):
     """A request was decided on an earlier version of an object; the bridge reads again."""
 
     def __init__(self) -> None:
         super().__init__(HTTPStatus.INTERNAL_SERVER_ERROR, "update out of sequence")
+
+
+# Former names, which are released.
+Rule = GuardRule
+Refused = GuardRefusal
+Outdated = OutdatedObject

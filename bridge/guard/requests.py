@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
-from bridge.guard.refusals import Refused, Rule
-from bridge.model.swarm.service import STACK, Reference
+from bridge.guard.refusals import GuardRefusal, GuardRule
+from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import PREFIX
 
 _T = TypeVar("_T")
@@ -20,12 +20,12 @@ def field(body: object, kind: type[_T], *keys: str) -> _T:
     value: Any = body
     for key in keys:
         if not isinstance(value, dict):
-            raise Refused(Rule.BODY, f"an object is needed around `{key}`")
+            raise GuardRefusal(GuardRule.BODY, f"an object is needed around `{key}`")
         value = value.get(key)
         if value is None:
             return kind()
     if type(value) is not kind:  # True is no mode
-        raise Refused(Rule.BODY, f"`{keys[-1]}` must be of the type {kind.__name__}")
+        raise GuardRefusal(GuardRule.BODY, f"`{keys[-1]}` must be of the type {kind.__name__}")
     return value
 
 
@@ -39,14 +39,16 @@ def labels_in(
         others: Labels of other tools that the body may repeat too.
     """
     labels = dict(field(body, dict, "Labels"))
-    repeated = {**(others or {}), STACK: stack}
+    repeated = {**(others or {}), STACK_LABEL: stack}
     for label, value in repeated.items():
         if value is not None and labels.get(label) == value:
             del labels[label]
     if not all(isinstance(value, str) for value in labels.values()):
-        raise Refused(Rule.BODY, "labels must be texts")
+        raise GuardRefusal(GuardRule.BODY, "labels must be texts")
     if not all(key.startswith(PREFIX) for key in labels):
-        raise Refused(Rule.LABELS, f"only labels that begin with `{PREFIX}` may be written")
+        raise GuardRefusal(
+            GuardRule.LABELS, f"only labels that begin with `{PREFIX}` may be written"
+        )
     return labels
 
 

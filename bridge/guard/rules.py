@@ -1,7 +1,7 @@
 """The rules for one instance's Docker secrets, configs and services. They are pure.
 
 Labels prove that a Docker secret is the instance's, so the rules bind those labels to names: the
-configured ones. Each ``check`` raises ``Refused``.
+configured ones. Each ``check`` raises ``GuardRefusal``.
 """
 
 from __future__ import annotations
@@ -9,25 +9,25 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from bridge.decide.versions.adoption import never_adopted
-from bridge.guard.refusals import Outdated, Refused, Rule
+from bridge.decide.versions.adoption import why_not_adoptable
+from bridge.guard.refusals import GuardRefusal, GuardRule, OutdatedObject
 from bridge.guard.requests import count_in, reference_in, references_in
 from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, is_granted
 from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.stored.alias import labels_of_others, read_others, write_others
+from bridge.model.stored.alias import foreign_labels, read_foreign_labels, write_foreign_labels
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.allowed import Allowance, forbidden_change, secret_of
-from bridge.model.swarm.file_fields import asks_of, read_ask
-from bridge.model.swarm.service import GUARD, Reference
+from bridge.model.swarm.file_fields import read_request_label, secret_request_labels
+from bridge.model.swarm.service import GUARD_LABEL, Reference
 from bridge.model.versions.labels import (
     ADOPTED,
     ALIAS_FILE,
     ALIAS_OF,
     FILE,
+    FOREIGN_LABELS,
     INSTANCE,
-    OTHERS,
     PARTS,
     ROLL,
     read_by_name,
@@ -42,13 +42,13 @@ Json = Mapping[str, Any]
 Labels = Mapping[str, str]
 DockerSecrets = Mapping[str, DockerSecret]
 
-MAX_WOKEN = 64 * 1024
+MAX_WOKEN_LABEL_LENGTH = 64 * 1024
 """Characters of the one label that may be written on a service; it lists nodes that went down."""
 
 _FIXED = (INSTANCE, SECRET, FILE, PARTS, ALIAS_FILE)
 
 
-class Rules:
+class GuardRules:
     """The rules that follow from one configuration."""
 
     def __init__(self, desired: Desired, max_versions: int) -> None:
@@ -56,7 +56,7 @@ class Rules:
         self._desired = desired
         self._max_versions = max_versions
         self._listed = {secret.name: secret for secret in desired.secrets}
-        self._most_in_trees = 2 * sum(tree.max_secrets for tree in desired.trees)
+        self._max_tree_secrets = 2 * sum(tree.max_secrets for tree in desired.trees)
 
     def configured(self, name: str | None) -> list[DesiredSecret]:
         """Return the entry of a name, or else what each tree would make of it."""
@@ -65,7 +65,7 @@ class Rules:
         if name in self._listed:
             return [self._listed[name]]
         # Only Vault knows the paths of a tree, so the source is a stand-in.
-        trees = (tree for tree in self._desired.trees if tree.may_name(name))
+        trees = (tree for tree in self._desired.trees if tree.could_produce_name(name))
         return [tree.secret(name, tree.place.below(name)) for tree in trees]
 
     # --- Docker secrets and configs --------------------------------------------------------------
@@ -73,7 +73,7 @@ class Rules:
     def check_config(self, name: str) -> None:
         """Allow only the instance's state and its leader's lease."""
         if name not in (state_config_name(self.instance), lease_config_name(self.instance)):
-            raise Refused(Rule.OWNER, f"the config {name} is not of {self.instance}")
+            raise GuardRefusal(GuardRule.OWNER, f"the config {name} is not of {self.instance}")
 
     def check_creation(self, new: DockerSecret, siblings: Collection[DockerSecret]) -> None:
         """Allow a version, a file or an alias of a configured secret.
@@ -82,44 +82,58 @@ class Rules:
             siblings: The Docker secrets that this secret has already.
         """
         entries = self.configured(secret_of(new.labels, self.instance))
-        named = [secret for secret in entries if _may_be_called(secret, new)]
+        named = [secret for secret in entries if _has_allowed_name(secret, new)]
         if not named:
-            raise Refused(Rule.NAME, f"{new.name} is no version or alias of a configured secret")
+            raise GuardRefusal(
+                GuardRule.NAME, f"{new.name} is no version or alias of a configured secret"
+            )
         if ADOPTED in new.labels or any(label.startswith(ROLL) for label in new.labels):
-            raise Refused(Rule.LABELS, f"{new.name} is new, so neither adopted nor rolled out")
-        if any(label.startswith(OTHERS) for label in new.labels):
-            raise Refused(Rule.LABELS, f"{new.name} is new, so it has saved no labels of others")
+            raise GuardRefusal(
+                GuardRule.LABELS, f"{new.name} is new, so neither adopted nor rolled out"
+            )
+        if any(label.startswith(FOREIGN_LABELS) for label in new.labels):
+            raise GuardRefusal(
+                GuardRule.LABELS, f"{new.name} is new, so it has saved no labels of others"
+            )
         # A template reads its service's environment. An alias is a copy, also of an older template.
         drivers = {"", *(secret.content.template_driver for secret in named)}
         drivers |= {
             each.template_driver for each in siblings if each.id == new.labels.get(ALIAS_OF)
         }
         if new.template_driver not in drivers:
-            raise Refused(Rule.DRIVER, f"{new.name} has no such `template_driver`")
+            raise GuardRefusal(GuardRule.DRIVER, f"{new.name} has no such `template_driver`")
         most = self._max_versions * len(named[0].names)
         if len(siblings) >= most and ALIAS_OF not in new.labels:
             remedy = "lower `retain`, or raise the guard's --max-versions"
-            raise Refused(Rule.QUOTA, f"{named[0].name} has {most} Docker secrets: {remedy}")
+            raise GuardRefusal(
+                GuardRule.QUOTA, f"{named[0].name} has {most} Docker secrets: {remedy}"
+            )
 
-    def is_listed(self, name: str) -> bool:
+    def has_own_entry(self, name: str) -> bool:
         """Return whether a secret has an entry of its own, and is of no tree."""
         return name in self._listed
 
-    def check_growth(self, own: Iterable[DockerSecret]) -> None:
+    is_listed = has_own_entry  # released name
+
+    def check_tree_quota(self, own: Iterable[DockerSecret]) -> None:
         """Allow a further secret of a tree. Paths that are gone keep their versions for a time."""
         if self.room_in_trees(own) <= 0:
             remedy = "`forget` those that are gone, or raise `max_secrets`"
-            raise Refused(Rule.QUOTA, f"the trees have {self._most_in_trees} secrets: {remedy}")
+            raise GuardRefusal(
+                GuardRule.QUOTA, f"the trees have {self._max_tree_secrets} secrets: {remedy}"
+            )
+
+    check_growth = check_tree_quota  # released name
 
     def room_in_trees(self, own: Iterable[DockerSecret]) -> int:
         """Return how many further secrets the trees may have."""
         names = {each.labels.get(SECRET) for each in own} - self._listed.keys()
-        return self._most_in_trees - sum(bool(self.configured(name)) for name in names)
+        return self._max_tree_secrets - sum(bool(self.configured(name)) for name in names)
 
     def check_removal(self, present: DockerSecret) -> None:
         """Allow it for the instance's own."""
         if secret_of(present.labels, self.instance) is None:
-            raise Refused(Rule.OWNER, f"{present.name} is not of {self.instance}")
+            raise GuardRefusal(GuardRule.OWNER, f"{present.name} is not of {self.instance}")
 
     def check_comparison(self, present: DockerSecret) -> None:
         """Allow a guess of the content for the instance's own, and for what it may adopt."""
@@ -134,7 +148,7 @@ class Rules:
         adopts = name is None or (ADOPTED in wanted and not was_adopted)
         adopter = secret_of(wanted, self.instance)
         if adopts and adopter and not self.configured(adopter):
-            raise Refused(Rule.NAME, f"{adopter} is no configured secret")
+            raise GuardRefusal(GuardRule.NAME, f"{adopter} is no configured secret")
         if adopts and not self.may_adopt(adopter, present):
             raise self._not_adoptable(present)
         self._check_new_alias(present, wanted)
@@ -144,7 +158,9 @@ class Rules:
             return  # `forget` gives it back; a created one would escape the quota that way
         for label in _FIXED:
             if wanted.get(label) != present.labels.get(label):
-                raise Refused(Rule.LABELS, f"the label {label} of {present.name} is fixed")
+                raise GuardRefusal(
+                    GuardRule.LABELS, f"the label {label} of {present.name} is fixed"
+                )
 
     def _check_new_alias(self, present: DockerSecret, wanted: Labels) -> None:
         """Let no other Docker secret pass for an alias, of which the guard shows all labels."""
@@ -153,7 +169,7 @@ class Rules:
         entries = self.configured(secret_of(wanted, self.instance))
         aliases = {alias for secret in entries for _, alias in secret.aliases}
         if present.name not in aliases:
-            raise Refused(Rule.NAME, f"{present.name} is no alias of a configured secret")
+            raise GuardRefusal(GuardRule.NAME, f"{present.name} is no alias of a configured secret")
 
     def may_adopt(self, name: str | None, present: DockerSecret) -> bool:
         """Return whether a secret may adopt a Docker secret. A tree's pattern could match any."""
@@ -163,11 +179,11 @@ class Rules:
         if any(present.name == alias for _, alias in secret.aliases):
             return True
         match = match_name(secret, present.name)
-        return match is not None and match.is_adoptable and not never_adopted(secret)
+        return match is not None and match.is_adoptable and not why_not_adoptable(secret)
 
-    def _not_adoptable(self, present: DockerSecret) -> Refused:
+    def _not_adoptable(self, present: DockerSecret) -> GuardRefusal:
         remedy = "to adopt it, name it in `adopt_names` of an entry below `secrets`"
-        return Refused(Rule.OWNER, f"{present.name} is not of {self.instance}: {remedy}")
+        return GuardRefusal(GuardRule.OWNER, f"{present.name} is not of {self.instance}: {remedy}")
 
     # --- services --------------------------------------------------------------------------------
 
@@ -180,14 +196,18 @@ class Rules:
             docker_secrets: Those that the service has, and all of this secret.
         """
         allowances = self._allowances([name], service, docker_secrets)
-        known = [ref for each in allowances for ref in (*each.movable, *each.recorded)]
+        allowed_references = [
+            ref
+            for each in allowances
+            for ref in (*each.replaceable_references, *each.restorable_references)
+        ]
         for reference in map(reference_in, record.before):
-            if reference in known:
+            if reference in allowed_references:
                 continue
             if record.index < service["Version"]["Index"]:
-                raise Outdated  # a deploy has come since the bridge decided
+                raise OutdatedObject  # a deploy has come since the bridge decided
             message = f"{service['Spec']['Name']} has no {reference.secret_name} of {name} there"
-            raise Refused(Rule.RECORD, message)
+            raise GuardRefusal(GuardRule.RECORD, message)
 
     def moved_secrets(
         self, service: Json, after: Collection[Reference], docker_secrets: DockerSecrets
@@ -214,26 +234,28 @@ class Rules:
         """
         spec = service["Spec"]
         name, before = spec["Name"], references_in(spec)
-        if GUARD in (spec.get("Labels") or ()):
-            raise Refused(Rule.SERVICE, f"{name} is a guard")
+        if GUARD_LABEL in (spec.get("Labels") or ()):
+            raise GuardRefusal(GuardRule.SERVICE, f"{name} is a guard")
         _check_job(spec, to_zero=to_zero, moves=set(after) != set(before))
         if after == before and not woken:
-            raise Refused(Rule.SERVICE, f"the update of {name} changes no reference")
-        if len(woken) > MAX_WOKEN:
-            raise Refused(Rule.BODY, f"the label `woken` has over {MAX_WOKEN} characters")
+            raise GuardRefusal(GuardRule.SERVICE, f"the update of {name} changes no reference")
+        if len(woken) > MAX_WOKEN_LABEL_LENGTH:
+            raise GuardRefusal(
+                GuardRule.BODY, f"the label `woken` has over {MAX_WOKEN_LABEL_LENGTH} characters"
+            )
         if woken and not self._is_managed(service, docker_secrets):
-            raise Refused(Rule.SERVICE, f"{name} has no secret of {self.instance}")
+            raise GuardRefusal(GuardRule.SERVICE, f"{name} has no secret of {self.instance}")
         moved = self.moved_secrets(service, after, docker_secrets)
         allowances = self._allowances(moved, service, docker_secrets)
         if forbidden := forbidden_change(before, after, allowances):
-            raise Refused(Rule.REFERENCES, f"{name}: {forbidden}")
+            raise GuardRefusal(GuardRule.REFERENCES, f"{name}: {forbidden}")
 
     def _is_managed(self, service: Json, docker_secrets: DockerSecrets) -> bool:
         spec = service["Spec"]
         references = references_in(spec) + references_in(service.get("PreviousSpec") or {})
         if self._secrets_in(references, docker_secrets):
             return True
-        names = (*self._listed, *asks_of(spec.get("Labels") or {}))
+        names = (*self._listed, *secret_request_labels(spec.get("Labels") or {}))
         return any(self._files(secret, spec) for name in names for secret in self.configured(name))
 
     def _secrets_in(
@@ -267,10 +289,10 @@ class Rules:
         for mapping in secret.services:
             if mapping.service == spec["Name"]:
                 return mapping.files
-        value = asks_of(spec.get("Labels") or {}).get(secret.name)
+        value = secret_request_labels(spec.get("Labels") or {}).get(secret.name)
         if value is None or not is_granted(self._desired.discovery, spec["Name"], secret.name):
             return ()
-        fields = read_ask(value)
+        fields = read_request_label(value)
         return (fields,) if isinstance(fields, FileFields) else ()
 
 
@@ -291,9 +313,9 @@ def new_baselines(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
 def new_saved_labels(present: Labels, wanted: Labels) -> dict[str, str]:
     """Return the labels ``others.<alias>`` that a write sets or changes, by the alias's name."""
     return {
-        label.removeprefix(OTHERS): text
+        label.removeprefix(FOREIGN_LABELS): text
         for label, text in wanted.items()
-        if label.startswith(OTHERS) and present.get(label) != text
+        if label.startswith(FOREIGN_LABELS) and present.get(label) != text
     }
 
 
@@ -302,15 +324,18 @@ def check_saved_labels(saved: Labels, siblings: Iterable[DockerSecret]) -> None:
 
     They may grant access, and the next alias of that name gets them.
     """
-    actual = {each.name: write_others(each.labels) for each in siblings if ALIAS_OF in each.labels}
+    actual = {
+        each.name: write_foreign_labels(each.labels) for each in siblings if ALIAS_OF in each.labels
+    }
     if any(actual.get(name) != text for name, text in saved.items()):
-        raise Outdated  # somebody may have changed or removed the alias since the bridge read it
+        # somebody may have changed or removed the alias since the bridge read it
+        raise OutdatedObject
 
 
 def inherited_labels(name: str, wanted: Labels, siblings: Iterable[DockerSecret]) -> dict[str, str]:
     """Return a new alias's labels of other tools if they were saved from its predecessor."""
-    others = labels_of_others(wanted)
-    saved = (read_others(each.labels.get(OTHERS + name, "")) for each in siblings)
+    others = foreign_labels(wanted)
+    saved = (read_foreign_labels(each.labels.get(FOREIGN_LABELS + name, "")) for each in siblings)
     return others if ALIAS_OF in wanted and others in saved else {}
 
 
@@ -322,11 +347,11 @@ def _check_job(spec: Json, *, to_zero: bool, moves: bool) -> None:
     """
     name = spec["Name"]
     if _is_job(spec) and not to_zero and count_in(spec) != 0:
-        raise Refused(Rule.SERVICE, f"{name} is a job, which the update would run again")
+        raise GuardRefusal(GuardRule.SERVICE, f"{name} is a job, which the update would run again")
     if to_zero and not _can_finish(spec):
-        raise Refused(Rule.SERVICE, f"{name} is no replicated job, so its count is fixed")
+        raise GuardRefusal(GuardRule.SERVICE, f"{name} is no replicated job, so its count is fixed")
     if (to_zero or _is_job(spec)) and not moves:
-        raise Refused(Rule.SERVICE, f"the job {name} is updated only with a reference")
+        raise GuardRefusal(GuardRule.SERVICE, f"the job {name} is updated only with a reference")
 
 
 def _is_job(spec: Json) -> bool:
@@ -340,8 +365,12 @@ def _can_finish(spec: Json) -> bool:
     return "ReplicatedJob" in mode or ("Replicated" in mode and restart in ("none", "on-failure"))
 
 
-def _may_be_called(secret: DesiredSecret, new: DockerSecret) -> bool:
+def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
     if ALIAS_OF in new.labels:
         return (new.labels.get(ALIAS_FILE, ""), new.name) in secret.aliases
     stem = secret.names.get(new.labels.get(FILE, ""))
     return stem is not None and is_version_name(stem, new.name)
+
+
+# Former names, which are released.
+Rules = GuardRules

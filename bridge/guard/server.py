@@ -16,18 +16,18 @@ from typing import Any
 
 import uvicorn
 
-from bridge.guard.calls import answer
-from bridge.guard.engine import Engine
+from bridge.guard.calls import handle_request
+from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.listener import is_abandoned, listening
 from bridge.guard.quota import TreeQuota
-from bridge.guard.refusals import EngineError, NoAnswer, Refused, Rule
-from bridge.guard.rules import Rules
+from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, NoAnswer
+from bridge.guard.rules import GuardRules
 from bridge.guard.write_log import WriteLog
-from bridge.guard.writes import Verb, Write
+from bridge.guard.writes import AllowedWrite, Verb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
-from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_RULE, VERSION
-from bridge.runtime.logs import logger, where
+from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION
+from bridge.runtime.logs import describe_traceback, logger
 
 MAX_BODY = 4 * 1024 * 1024
 """Bytes. A full state config has 1.5 MB of labels, which grow when they are escaped."""
@@ -55,7 +55,7 @@ class Guard:
         rules: The rules for the next request; a reload replaces them.
     """
 
-    def __init__(self, rules: Rules, listen: Path, engine: str) -> None:
+    def __init__(self, rules: GuardRules, listen: Path, engine: str) -> None:
         self.rules = rules
         self.write_log = WriteLog()
         self._quota = TreeQuota()
@@ -110,7 +110,7 @@ class Guard:
         self._threads.submit(self._request_version)
 
     def _request_version(self) -> None:
-        with closing(Engine(self._engine)) as engine:
+        with closing(GuardEngineConnection(self._engine)) as engine:
             self._answer(engine, VERSION.method, VERSION.path, b"")
 
     def stop(self) -> None:
@@ -126,7 +126,7 @@ class Guard:
         if content is None:
             return
         loop = asyncio.get_running_loop()
-        with closing(Engine(self._engine)) as engine:
+        with closing(GuardEngineConnection(self._engine)) as engine:
             request = engine, scope["method"], target, content
             status, result = await loop.run_in_executor(self._threads, self._answer, *request)
             headers = {
@@ -142,37 +142,37 @@ class Guard:
             await send({"type": "http.response.body", "body": result})
 
     def _answer(
-        self, engine: Engine, method: str, target: str, content: bytes
+        self, engine: GuardEngineConnection, method: str, target: str, content: bytes
     ) -> tuple[int, bytes | Iterator[Any]]:
         status: int
         path = shortened(target.partition("?")[0], _MAX_QUOTED)
-        writes: list[Write] = []
+        writes: list[AllowedWrite] = []
 
-        def record(write: Write) -> None:
+        def record(write: AllowedWrite) -> None:
             writes.append(write)
             self.write_log.record(write, path)
 
         try:
             if len(content) > MAX_BODY:
-                raise Refused(Rule.BODY, f"the body has over {MAX_BODY} bytes")  # noqa: TRY301
-            result = answer(
+                raise GuardRefusal(GuardRule.BODY, f"the body has over {MAX_BODY} bytes")  # noqa: TRY301
+            result = handle_request(
                 self.rules, engine, method, target, content, record=record, quota=self._quota
             )
-        except Refused as refusal:
+        except GuardRefusal as refusal:
             status, message = HTTPStatus.FORBIDDEN, shortened(str(refusal), _MAX_QUOTED)
             logger().warning(Event.GUARD_REFUSED, rule=refusal.rule, path=path, message=message)
-            message = f"{GUARD_RULE} `{refusal.rule}` refuses it: {message}"
+            message = f"{GUARD_REFUSAL_PREFIX} `{refusal.rule}` refuses it: {message}"
         except EngineError as error:
             status, message = error.status, str(error)
             self._log_engine_error(error, path, writes)
         except Exception as error:  # noqa: BLE001 - one request must not end the others
-            logger().error(Event.UNEXPECTED_ERROR, error=where(error))
+            logger().error(Event.UNEXPECTED_ERROR, error=describe_traceback(error))
             status, message = HTTPStatus.INTERNAL_SERVER_ERROR, "the guard failed; see its log"
         else:
             return HTTPStatus.OK, result if isinstance(result, Iterator) else _line(result)
         return status, _line({"message": message})
 
-    def _log_engine_error(self, error: EngineError, path: str, writes: list[Write]) -> None:
+    def _log_engine_error(self, error: EngineError, path: str, writes: list[AllowedWrite]) -> None:
         for write in writes:
             if write.write != Verb.COMPARE:  # the engine gives its result as an error
                 # Without the engine's message, in which a plugin may repeat the body.
@@ -184,7 +184,7 @@ class Guard:
             logger().warning(Event.SWARM_UNREACHABLE, message=f"{error}: {GUARD_ENGINE_HINT}")
 
     async def _stream(
-        self, objects: Iterator[Any], engine: Engine, receive: Receive, send: Send
+        self, objects: Iterator[Any], engine: GuardEngineConnection, receive: Receive, send: Send
     ) -> None:
         """Pass objects on until the engine or the client hangs up, or the guard stops."""
         loop = asyncio.get_running_loop()

@@ -9,37 +9,45 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from bridge.model.stored.alias import labels_of_others
+from bridge.model.stored.alias import foreign_labels
 from bridge.model.stored.copies import read_copy, write_copy
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import (
     FINGERPRINT,
-    FRAME,
-    UNFORCED_FRAME,
+    TEMPLATE_HASH_KEY,
+    UNFORCED_TEMPLATE_HASH_KEY,
     fingerprint,
-    frame_of,
-    release_of,
-    unforced_frame_of,
-    unforced_release_of,
+    release_hash,
+    release_hash_ignoring_force,
+    template_hash_ignoring_force,
+    template_hash_without_secrets,
 )
 from bridge.model.swarm.health_check import TIMINGS
-from bridge.model.swarm.service import CRONJOB, STACK
+from bridge.model.swarm.service import CRONJOB_LABEL, STACK_LABEL
 from bridge.model.swarm.vault_server import SEEMS_VAULT, seems_a_vault_server
 from bridge.model.text.masking import mask_engine_text
-from bridge.model.versions.labels import ACCESSOR, ALIAS_OF, COPY, INSTANCE, LEASE, OTHERS, PREFIX
+from bridge.model.versions.labels import (
+    ACCESSOR,
+    ALIAS_OF,
+    COPY,
+    FOREIGN_LABELS,
+    INSTANCE,
+    LEASE,
+    PREFIX,
+)
 
 Json = dict[str, Any]
 
 
-def only(value: Any, listing: Any) -> Any:
+def filter_fields(value: Any, listing: Any) -> Any:
     """Return the listed parts of an object, or of each object in a list."""
     if listing is True or value is None:
         return value
     if callable(listing):
         return listing(value)
     if isinstance(value, list):
-        return [only(each, listing) for each in value]
-    return {key: only(value[key], part) for key, part in listing.items() if key in value}
+        return [filter_fields(each, listing) for each in value]
+    return {key: filter_fields(value[key], part) for key, part in listing.items() if key in value}
 
 
 def bridge_labels(labels: Mapping[str, str] | None) -> dict[str, str]:
@@ -47,20 +55,24 @@ def bridge_labels(labels: Mapping[str, str] | None) -> dict[str, str]:
     return {key: value for key, value in (labels or {}).items() if key.startswith(PREFIX)}
 
 
-def _whole(*keys: str) -> Json:
+def _allow_keys(*keys: str) -> Json:
     return dict.fromkeys(keys, True)
 
 
 def _with_stack(labels: Mapping[str, str]) -> dict[str, str]:
-    return bridge_labels(labels) | ({STACK: labels[STACK]} if STACK in labels else {})
+    return bridge_labels(labels) | (
+        {STACK_LABEL: labels[STACK_LABEL]} if STACK_LABEL in labels else {}
+    )
 
 
-def _with_starters(labels: Mapping[str, str]) -> dict[str, str]:
+def _with_job_starter_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the bridges' labels, and those that say what starts a job."""
-    return _with_stack(labels) | ({CRONJOB: labels[CRONJOB]} if CRONJOB in labels else {})
+    return _with_stack(labels) | (
+        {CRONJOB_LABEL: labels[CRONJOB_LABEL]} if CRONJOB_LABEL in labels else {}
+    )
 
 
-def _has_test(test: list[str]) -> list[str]:
+def _redacted_health_test(test: list[str]) -> list[str]:
     """Tell whether there is a health check, without its command."""
     return test[:1] if test[:1] in ([], ["NONE"]) else ["CMD"]
 
@@ -68,60 +80,66 @@ def _has_test(test: list[str]) -> list[str]:
 def _task_spec(spec: Json) -> Json:
     """Show a task's secrets, and a fingerprint that tells one release from another."""
     return {
-        **only(spec, _REFERENCES | _whole("ForceUpdate")),
-        FRAME: release_of(spec),  # for bridges up to 0.6.0
-        UNFORCED_FRAME: unforced_release_of(spec),
+        **filter_fields(spec, _REFERENCES | _allow_keys("ForceUpdate")),
+        TEMPLATE_HASH_KEY: release_hash(spec),  # for bridges up to 0.6.0
+        UNFORCED_TEMPLATE_HASH_KEY: release_hash_ignoring_force(spec),
     }
 
 
-_OBJECT = _whole("ID", "Version", "CreatedAt", "UpdatedAt")
-_REFERENCES = {"ContainerSpec": _whole("Secrets")}
+_OBJECT = _allow_keys("ID", "Version", "CreatedAt", "UpdatedAt")
+_REFERENCES = {"ContainerSpec": _allow_keys("Secrets")}
 
-VERSION = _whole("Version", "ApiVersion")
-CREATED = _whole("ID")
+VERSION = _allow_keys("Version", "ApiVersion")
+CREATED = _allow_keys("ID")
 CONFIG = _OBJECT | {"Spec": {"Name": True, "Labels": bridge_labels}}
-EVENT = _whole("Type", "Action") | {"Actor": {"ID": True, "Attributes": _whole("name")}}
+EVENT = _allow_keys("Type", "Action") | {"Actor": {"ID": True, "Attributes": _allow_keys("name")}}
 NODE = _OBJECT | {
     "Spec": True,
-    "Description": _whole("Hostname", "Platform", "Resources", "Engine", "CSIInfo"),
-    "Status": _whole("State"),
-    "ManagerStatus": _whole("Leader", "Reachability"),
+    "Description": _allow_keys("Hostname", "Platform", "Resources", "Engine", "CSIInfo"),
+    "Status": _allow_keys("State"),
+    "ManagerStatus": _allow_keys("Leader", "Reachability"),
 }
 TASK = _OBJECT | {
-    **_whole("ServiceID", "NodeID", "Slot", "DesiredState"),
+    **_allow_keys("ServiceID", "NodeID", "Slot", "DesiredState"),
     "Spec": _task_spec,
     "Status": {
-        **_whole("State", "Timestamp"),
+        **_allow_keys("State", "Timestamp"),
         "Err": mask_engine_text,
-        "ContainerStatus": _whole("ContainerID", "ExitCode"),
+        "ContainerStatus": _allow_keys("ContainerID", "ExitCode"),
     },
 }
-_SECRET = _OBJECT | {"Spec": {"Name": True, "Labels": _with_stack, "Templating": _whole("Name")}}
+_SECRET = _OBJECT | {
+    "Spec": {"Name": True, "Labels": _with_stack, "Templating": _allow_keys("Name")}
+}
 _SERVICE = _OBJECT | {
     "Spec": {
-        **_whole("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
-        "Labels": _with_starters,
+        **_allow_keys("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
+        "Labels": _with_job_starter_labels,
         "TaskTemplate": {
-            **_whole("RestartPolicy", "ForceUpdate"),
-            "Placement": _whole("Constraints"),
+            **_allow_keys("RestartPolicy", "ForceUpdate"),
+            "Placement": _allow_keys("Constraints"),
             "ContainerSpec": {
-                **_whole("Secrets", "StopGracePeriod"),
-                "Healthcheck": {"Test": _has_test, **_whole(*TIMINGS, "StartPeriod")},
+                **_allow_keys("Secrets", "StopGracePeriod"),
+                "Healthcheck": {
+                    "Test": _redacted_health_test,
+                    **_allow_keys(*TIMINGS, "StartPeriod"),
+                },
             },
         },
     },
-    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES | _whole("ForceUpdate")},
-    "UpdateStatus": _whole("State", "StartedAt", "CompletedAt") | {"Message": mask_engine_text},
+    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES | _allow_keys("ForceUpdate")},
+    "UpdateStatus": _allow_keys("State", "StartedAt", "CompletedAt")
+    | {"Message": mask_engine_text},
     "ServiceStatus": True,
 }
 
 
-def service(raw: Json) -> Json:
+def visible_service(raw: Json) -> Json:
     """Show a service with the fingerprints of its whole spec, so that hidden changes are seen."""
-    visible: Json = only(raw, _SERVICE)
+    visible: Json = filter_fields(raw, _SERVICE)
     digests = {
-        FRAME: frame_of(raw["Spec"]),
-        UNFORCED_FRAME: unforced_frame_of(raw["Spec"]),
+        TEMPLATE_HASH_KEY: template_hash_without_secrets(raw["Spec"]),
+        UNFORCED_TEMPLATE_HASH_KEY: template_hash_ignoring_force(raw["Spec"]),
         FINGERPRINT: fingerprint(raw["Spec"]),
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
@@ -131,7 +149,7 @@ def service(raw: Json) -> Json:
     return visible
 
 
-def secret(raw: Json, instance: str) -> Json:
+def visible_secret(raw: Json, instance: str) -> Json:
     """Show a Docker secret.
 
     Another instance's lease id and accessor would let a stolen bridge revoke that credential. Their
@@ -139,18 +157,18 @@ def secret(raw: Json, instance: str) -> Json:
 
     The instance's own aliases have the labels of other tools too, which a switch must keep.
     """
-    visible: Json = only(raw, _SECRET)
+    visible: Json = filter_fields(raw, _SECRET)
     labels = visible["Spec"].get("Labels") or {}
     if labels.get(INSTANCE) != instance:
         _hide_from_other_instances(labels)
     elif ALIAS_OF in labels:
-        labels |= labels_of_others(raw["Spec"]["Labels"])
+        labels |= foreign_labels(raw["Spec"]["Labels"])
     return visible
 
 
 def _hide_from_other_instances(labels: dict[str, str]) -> None:
     labels |= _digests(labels)
-    for label in [label for label in labels if label.startswith((COPY, OTHERS))]:
+    for label in [label for label in labels if label.startswith((COPY, FOREIGN_LABELS))]:
         text = labels.pop(label)
         if label.startswith(COPY) and (copy := read_copy("", text)):
             labels[label] = write_copy(
@@ -160,3 +178,9 @@ def _hide_from_other_instances(labels: dict[str, str]) -> None:
 
 def _digests(labels: Mapping[str, str]) -> dict[str, str]:
     return {key: lease_digest(labels[key]) for key in (LEASE, ACCESSOR) if labels.get(key)}
+
+
+# Former names, which are released.
+only = filter_fields
+service = visible_service
+secret = visible_secret

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 
-from bridge.guard.writes import Write
+from bridge.guard.writes import AllowedWrite
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import timestamp
 from bridge.runtime.logs import logger
@@ -23,7 +23,7 @@ SUMMARY_PERIOD = 3600.0
 class _Renewals:
     """A series of equal renewals that has no line yet."""
 
-    write: Write
+    write: AllowedWrite
     path: str
     since: str
     due: float
@@ -42,10 +42,10 @@ class WriteLog:
         self._lock = threading.RLock()
         self._renewals: _Renewals | None = None
 
-    def record(self, write: Write, path: str) -> None:
+    def record(self, write: AllowedWrite, path: str) -> None:
         """Log a write at once, or count it if it is a plain renewal."""
         with self._lock:
-            if self._ends_series(write):
+            if self._interrupts_renewals(write):
                 self.flush()
             if not write.is_renewal:
                 _log(write, path=path)
@@ -56,7 +56,7 @@ class WriteLog:
                 self._renewals = _Renewals(write=write, path=path, since=since, due=due)
             self._renewals.count += 1
 
-    def _ends_series(self, write: Write) -> bool:
+    def _interrupts_renewals(self, write: AllowedWrite) -> bool:
         if self._renewals is None or write == self._renewals.write:
             return False
         return write.is_renewal or write.object == self._renewals.write.object
@@ -76,7 +76,7 @@ class WriteLog:
                 _log(renewals.write, path=renewals.path, count=renewals.count, message=message)
 
 
-def _log(write: Write, **more: object) -> None:
+def _log(write: AllowedWrite, **more: object) -> None:
     fields = {key: str(value) for key, value in asdict(write).items() if value}
     fields.pop("is_renewal", None)
     logger().info(Event.GUARD_ALLOWED, **(fields | more))

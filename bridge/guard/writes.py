@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from bridge.model.cycle.leadership import HOLDER, Holder
+from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.service import Reference
@@ -32,7 +32,7 @@ class Verb(StrEnum):
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Write:
+class AllowedWrite:
     """A write that the rules have allowed. Its texts are the fields of its log line.
 
     Attributes:
@@ -53,7 +53,9 @@ class Write:
     is_renewal: bool = False
 
 
-def as_lease_write(write: Write, before: Mapping[str, str], after: Mapping[str, str]) -> Write:
+def as_lease_write(
+    write: AllowedWrite, before: Mapping[str, str], after: Mapping[str, str]
+) -> AllowedWrite:
     """Return a write of the leader's lease with its meaning, given the config's labels."""
     former = _holder(before)
     holder = _holder(after)
@@ -65,20 +67,20 @@ def as_lease_write(write: Write, before: Mapping[str, str], after: Mapping[str, 
     if _without_times(before) != _without_times(after):
         return write
     # All renewals must be equal, although a second one within a second changes no label.
-    return replace(write, labels=HOLDER, is_renewal=True)
+    return replace(write, labels=HOLDER_LABEL, is_renewal=True)
 
 
-def _holder(labels: Mapping[str, str]) -> Holder | None:
+def _holder(labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
     try:
-        return Holder.read(labels)
+        return LeaderLeaseHolder.read(labels)
     except (RecursionError, OverflowError):  # the client chooses the JSON
         return None
 
 
 def _without_times(labels: Mapping[str, str]) -> dict[str, object]:
     """Return a held lease's labels without the two fields that a renewal refreshes."""
-    holder = json.loads(labels[HOLDER]) | {"at": None, "watch_period": None}
-    return {**labels, HOLDER: holder}
+    holder = json.loads(labels[HOLDER_LABEL]) | {"at": None, "watch_period": None}
+    return {**labels, HOLDER_LABEL: holder}
 
 
 def changed_labels(before: Mapping[str, str], after: Mapping[str, str]) -> str:

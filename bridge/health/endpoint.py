@@ -23,13 +23,13 @@ from bridge.model.reporting.events import Event
 from bridge.model.reporting.vitals import Health
 from bridge.runtime.logs import logger
 
-RETRY = 2.0
+BIND_RETRY_SECONDS = 2.0
 """Seconds between attempts to bind the socket while another bridge of the instance holds it."""
 
-PATIENCE = 5.0
+HEALTH_TIMEOUT = 5.0
 """Timeout in seconds for a running bridge's answer."""
 
-VIEW_PATIENCE = 10.0
+SNAPSHOT_TIMEOUT = 10.0
 """Timeout in seconds for a bridge's view of Vault, which it may have to read first."""
 
 _HEALTH, _VAULT = "health", "vault"
@@ -37,11 +37,11 @@ _LONGEST_QUERY = 1 << 24
 _LONGEST_ANSWER = 1 << 28
 _CREDENTIALS = struct.Struct("3i")
 
-Tell = Callable[[Sequence[str]], Mapping[str, Any] | None]
+SnapshotProvider = Callable[[Sequence[str]], Mapping[str, Any] | None]
 """Returns a snapshot of Vault's state as JSON values, after rereading the labelled sources."""
 
 
-def ask(instance: str, timeout: float = PATIENCE) -> Health:
+def query_health(instance: str, timeout: float = HEALTH_TIMEOUT) -> Health:
     """Query the health of an instance's local bridge; no answer means unhealthy."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout)
@@ -49,7 +49,7 @@ def ask(instance: str, timeout: float = PATIENCE) -> Health:
             connection.connect(_address(instance))
         except OSError:
             return Health(healthy=False, message=f"no bridge of the instance {instance} runs here")
-        if not _is_ours(connection):
+        if not _is_same_user_or_root(connection):
             return Health(
                 healthy=False,
                 message=f"another user answers for the instance {instance}: ask as the user that"
@@ -73,11 +73,13 @@ def ask(instance: str, timeout: float = PATIENCE) -> Health:
             )
 
 
-def ask_view(instance: str, refresh: Sequence[str] = (), timeout: float = VIEW_PATIENCE) -> Any:
+def query_vault_snapshot(
+    instance: str, refresh: Sequence[str] = (), timeout: float = SNAPSHOT_TIMEOUT
+) -> Any:
     """Query an instance's local bridge for its view of Vault.
 
     Args:
-        refresh: Labels of the sources that it must read again; see ``Tell``.
+        refresh: Labels of the sources that it must read again; see ``SnapshotProvider``.
 
     Returns:
         The view as JSON values; None if no bridge runs here, or if it has none.
@@ -86,7 +88,7 @@ def ask_view(instance: str, refresh: Sequence[str] = (), timeout: float = VIEW_P
         connection.settimeout(timeout)
         try:
             connection.connect(_address(instance))
-            if not _is_ours(connection):
+            if not _is_same_user_or_root(connection):
                 return None
             return json.loads(_query(connection, _VAULT, *refresh) or "null")
         except (OSError, ValueError):
@@ -94,10 +96,10 @@ def ask_view(instance: str, refresh: Sequence[str] = (), timeout: float = VIEW_P
 
 
 @contextmanager
-def answering(
+def serving_queries(
     instance: str,
     get_health: Callable[[], Health],
-    get_snapshot: Tell = lambda _: None,
+    get_snapshot: SnapshotProvider = lambda _: None,
 ) -> Generator[None]:
     """Serve health and snapshot queries in background threads until the block exits.
 
@@ -116,7 +118,7 @@ def answering(
 
         def serve() -> None:
             while not listener.getsockname():
-                if finished.wait(RETRY):
+                if finished.wait(BIND_RETRY_SECONDS):
                     return
                 _try_listen(listener, instance)
             _accept(listener, get_health, get_snapshot)
@@ -129,7 +131,7 @@ def answering(
             finished.set()
             with suppress(OSError):
                 listener.shutdown(socket.SHUT_RDWR)  # wakes the thread
-            thread.join(PATIENCE)
+            thread.join(HEALTH_TIMEOUT)
 
 
 def _try_listen(listener: socket.socket, instance: str) -> str:
@@ -143,7 +145,9 @@ def _try_listen(listener: socket.socket, instance: str) -> str:
     return ""
 
 
-def _accept(listener: socket.socket, get_health: Callable[[], Health], get_snapshot: Tell) -> None:
+def _accept(
+    listener: socket.socket, get_health: Callable[[], Health], get_snapshot: SnapshotProvider
+) -> None:
     """Answer each permitted client in a thread of its own, until the socket is closed."""
     while True:
         try:
@@ -156,12 +160,12 @@ def _accept(listener: socket.socket, get_health: Callable[[], Health], get_snaps
 
 
 def _answer(
-    connection: socket.socket, get_health: Callable[[], Health], get_snapshot: Tell
+    connection: socket.socket, get_health: Callable[[], Health], get_snapshot: SnapshotProvider
 ) -> None:
     with connection, suppress(OSError, ValueError, TypeError, KeyError):
-        if not _is_ours(connection):
+        if not _is_same_user_or_root(connection):
             return
-        connection.settimeout(PATIENCE)
+        connection.settimeout(HEALTH_TIMEOUT)
         answer: Mapping[str, Any] | None
         with connection.makefile() as stream:
             query, *refresh = json.loads(stream.readline(_LONGEST_QUERY))
@@ -186,7 +190,7 @@ def _query(connection: socket.socket, *query: str) -> str:
     return ""
 
 
-def _is_ours(connection: socket.socket) -> bool:
+def _is_same_user_or_root(connection: socket.socket) -> bool:
     """Return whether the other side runs as our user, or as root."""
     if sys.platform != "linux":
         return False  # only Linux says who the other side is in this way
@@ -197,3 +201,9 @@ def _is_ours(connection: socket.socket) -> bool:
 
 def _address(instance: str) -> str:
     return f"\0vault-bridge-{instance}"
+
+
+# Former names, which are released.
+ask = query_health
+ask_view = query_vault_snapshot
+answering = serving_queries

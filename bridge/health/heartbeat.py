@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from bridge.model.cycle.world import World
 from bridge.model.reporting.outage import Outage
-from bridge.model.reporting.vitals import Vitals, words_of_vault
+from bridge.model.reporting.vitals import HeartbeatRecord, vault_problem_message
 from bridge.runtime.clock import boot_clock
 
 
@@ -19,19 +19,19 @@ class Heartbeat:
         clock: Monotonic seconds, from which the heartbeat's age is computed.
 
     Attributes:
-        refused: The errors for which the latest configuration was not applied; empty if it is in
-            force.
+        config_errors: The errors for which the latest configuration was not applied; empty if it is
+            in force.
     """
 
     def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
         self._clock = clock
         self._lock = threading.Lock()
-        self._vitals = Vitals(at=clock())
+        self._vitals = HeartbeatRecord(at=clock())
         self._progress: Callable[[], float] = float
         self._outage: Callable[[], Outage | None] = lambda: None
-        self.refused: tuple[str, ...] = ()
+        self.config_errors: tuple[str, ...] = ()
 
-    def follow(
+    def track_progress(
         self, progress: Callable[[], float], outage: Callable[[], Outage | None] = lambda: None
     ) -> None:
         """Also count a server's answers within a cycle as heartbeats.
@@ -43,7 +43,11 @@ class Heartbeat:
         self._progress = progress
         self._outage = outage
 
-    def ended(self, pause: float, leader: str, world: World | None, unfit_reason: str = "") -> None:
+    follow = track_progress  # released name
+
+    def record_cycle(
+        self, pause: float, leader: str, world: World | None, unfit_reason: str = ""
+    ) -> None:
         """Record that a cycle has finished, and in how many seconds the next one begins.
 
         Args:
@@ -51,9 +55,9 @@ class Heartbeat:
             world: The cycle's observation; None on a standby.
             unfit_reason: Why this bridge could not take over, if a restart would help; else empty.
         """
-        vault = words_of_vault(world.vault) if world else None
+        vault = vault_problem_message(world.vault) if world else None
         with self._lock:
-            self._vitals = Vitals(
+            self._vitals = HeartbeatRecord(
                 at=self._clock(),
                 pause=pause,
                 cycles=self._vitals.cycles + 1,
@@ -62,7 +66,9 @@ class Heartbeat:
                 unfit=unfit_reason,
             )
 
-    def failed(self, error: str, pause: float) -> None:
+    ended = record_cycle  # released name
+
+    def record_failure(self, error: str, pause: float) -> None:
         """Record why a cycle failed, and in how many seconds the next one begins.
 
         Args:
@@ -70,14 +76,20 @@ class Heartbeat:
         """
         with self._lock:
             cycles = self._vitals.cycles
-            self._vitals = Vitals(at=self._clock(), pause=pause, cycles=cycles, trouble=error)
+            self._vitals = HeartbeatRecord(
+                at=self._clock(), pause=pause, cycles=cycles, trouble=error
+            )
 
-    def look(self) -> tuple[Vitals, float]:
+    failed = record_failure  # released name
+
+    def snapshot(self) -> tuple[HeartbeatRecord, float]:
         """Return the latest vitals, and the seconds since the last heartbeat."""
         progress = self._progress()
         with self._lock:
             vitals = self._vitals
         if outage := self._outage():
-            trouble = vitals.trouble or "the swarm does not answer"
-            vitals = replace(vitals, outage=outage, trouble=trouble, leader="", unfit="")
+            error = vitals.trouble or "the swarm does not answer"
+            vitals = replace(vitals, outage=outage, trouble=error, leader="", unfit="")
         return vitals, max(0.0, self._clock() - max(vitals.at, progress))
+
+    look = snapshot  # released name

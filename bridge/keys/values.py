@@ -251,8 +251,8 @@ InFlight = Annotated[
         }
     ),
 ]
-Target = Annotated[str, AfterValidator(read_target)]
-"""A secret's file name in the container; unrelated to ``decide.versions.target.Target``."""
+FileTarget = Annotated[str, AfterValidator(read_target)]
+"""A secret's file name in the container; unrelated to ``decide.versions.target.SecretTarget``."""
 Name = Annotated[str, AfterValidator(_name)]
 Instance = Annotated[str, AfterValidator(_instance)]
 ServiceName = Annotated[str, AfterValidator(_service)]

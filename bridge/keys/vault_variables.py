@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bridge.errors import ConfigError, Problem
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.locations import in_folder, proxy_url, server_name, vault_address, vault_path
 from bridge.model.configuration.settings import TokenFile, VaultSettings, is_loopback
 
@@ -32,7 +32,7 @@ _SETTINGS = {
 TOKEN = "token"  # noqa: S105 - a name
 """Stands for the operator's token among the keys."""
 
-_FOLLOWED = _SETTINGS | {TOKEN: ("TOKEN", "TOKEN_PATH", "CONFIG_PATH")}
+_SUPPORTED = _SETTINGS | {TOKEN: ("TOKEN", "TOKEN_PATH", "CONFIG_PATH")}
 
 _UNSUPPORTED = {
     "SKIP_VERIFY": ("ca_file", "Vault's certificate is always verified, so name its CA's file"),
@@ -108,11 +108,11 @@ class VaultVariables:
     @property
     def under_vault_names(self) -> dict[str, str]:
         """The environment in which each ``VAULT_`` variable has the value that counts."""
-        known = {f"VAULT_{name}" for names in _FOLLOWED.values() for name in names}
-        others = {name: text for name, text in self.environ.items() if name not in known}
+        supported_names = {f"VAULT_{name}" for names in _SUPPORTED.values() for name in names}
+        others = {name: text for name, text in self.environ.items() if name not in supported_names}
         return others | {f"VAULT_{n}": self.environ[whole] for n, whole in self.names.items()}
 
-    def ignored(self, answered: Collection[str] = ()) -> Iterator[str]:
+    def ignored_variable_warnings(self, answered: Collection[str] = ()) -> Iterator[str]:
         """Yield a message for each variable that ``vault`` or ``bao`` would follow, and we do not.
 
         Args:
@@ -120,16 +120,16 @@ class VaultVariables:
         """
         if self.unused_address and "address" not in answered:
             yield f"${self.unused_address} is ignored: ${self.variable_for('address')} is set"
-        for key, names in _FOLLOWED.items():
+        for key, names in _SUPPORTED.items():
             if key not in answered:
-                yield from self._of_the_other_tool(names)
+                yield from self._other_tool_warnings(names)
         for name, (key, remedy) in _UNSUPPORTED.items():
             for variable in (f"VAULT_{name}", f"BAO_{name}"):
                 is_on = self.environ.get(variable, "").lower() not in _OFF
                 if is_on and key not in answered:
                     yield f"${variable} is ignored: {remedy}"
 
-    def _of_the_other_tool(self, names: tuple[str, ...]) -> Iterator[str]:
+    def _other_tool_warnings(self, names: tuple[str, ...]) -> Iterator[str]:
         for name in names:
             if self.tool == "vault":
                 variable = f"BAO_{name}"
@@ -158,7 +158,7 @@ def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
             values[key] = _READERS.get(key, _file)(_utf8(text))
         except ValueError as error:
             variable = variables.variable_for(key) or "VAULT_ADDR"
-            problems.append(Problem(f"${variable}", 0, "", str(error)))
+            problems.append(ConfigProblem(f"${variable}", 0, "", str(error)))
     if problems:
         raise ConfigError(tuple(problems))
     return VaultSettings(auth=TokenFile(os.devnull), **values)
@@ -203,7 +203,7 @@ def _tool_of(environ: Mapping[str, str]) -> str:
 
 def _names_read_by(tool: str, environ: Mapping[str, str]) -> dict[str, str]:
     names = {}
-    for name in (name for each in _FOLLOWED.values() for name in each):
+    for name in (name for each in _SUPPORTED.values() for name in each):
         if tool == "bao" and f"BAO_{name}" in environ:  # even an empty one
             names[name] = f"BAO_{name}"
         elif tool == "bao" and name == "AGENT_ADDR":

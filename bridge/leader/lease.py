@@ -32,21 +32,21 @@ from bridge.errors import (
     SwarmUnreachable,
 )
 from bridge.model.cycle.leadership import (
-    HOLDER,
-    SEEN,
-    TTL,
-    Holder,
+    HOLDER_LABEL,
+    LEADER_LEASE_TTL,
+    VAULT_ERRORS_LABEL,
+    LeaderLeaseHolder,
     lease_config_name,
-    task_has_ended,
-    write_seen,
+    task_has_finished,
+    write_vault_errors,
 )
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import Seen
+from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import PREFIX
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.processes import (
-    has_ended,
+    has_exited,
     namespace_of,
     this_container,
     this_host,
@@ -58,7 +58,7 @@ _DATA = b"the leader's lease of vault-swarm-bridge\n"
 _TRIES = 3
 
 
-class Lease:
+class LeaderLease:
     """The lease of one instance, as one bridge sees it.
 
     Args:
@@ -67,10 +67,10 @@ class Lease:
         clock: Monotonic seconds that also pass while the process is stopped.
 
     Attributes:
-        other: The holder, if that is another bridge.
+        other_holder: The holder, if that is another bridge.
         watch_period: Seconds between two polls of one Vault path by this bridge; written with each
             renewal. 0 while it is not known.
-        mine: The holder record that this bridge last wrote; None before its first write.
+        own_holder: The holder record that this bridge last wrote; None before its first write.
         takeovers: How often this bridge has tried to take the lease while it was not the holder.
     """
 
@@ -80,7 +80,7 @@ class Lease:
         *,
         instance: str,
         configuration: str = "",
-        ttl: float = TTL,
+        ttl: float = LEADER_LEASE_TTL,
         clock: Callable[[], float] = boot_clock,
     ) -> None:
         self._swarm = swarm
@@ -88,7 +88,7 @@ class Lease:
         self._ttl = ttl
         self._clock = clock
         process, container = this_process(), this_container()
-        self._me = Holder(
+        self._me = LeaderLeaseHolder(
             id=uuid.uuid4().hex,
             host=this_host(),
             process=process,
@@ -99,26 +99,32 @@ class Lease:
         self._sent_at: float | None = None
         self._report = ""
         self._unchanged_since: tuple[int, float] | None = None
-        self.other: Holder | None = None
+        self.other_holder: LeaderLeaseHolder | None = None
         self.watch_period = 0.0
-        self.mine: Holder | None = None
+        self.own_holder: LeaderLeaseHolder | None = None
         self.takeovers = 0
 
     @property
-    def agrees(self) -> bool:
+    def holder_has_same_config(self) -> bool:
         """Whether the holder has the same configuration as this bridge."""
-        return self.other is None or self.other.configuration == self._me.configuration
+        return (
+            self.other_holder is None or self.other_holder.configuration == self._me.configuration
+        )
 
-    def is_held_by(self, holder: Holder) -> bool:
+    agrees = holder_has_same_config  # released name
+
+    def is_held_by(self, holder: LeaderLeaseHolder) -> bool:
         """Return whether a holder is this bridge."""
         return holder.id == self._me.id
 
     @property
-    def pause(self) -> float:
+    def seconds_until_due(self) -> float:
         """Seconds after which to call ``hold`` again: to renew the lease, or to find it free."""
         if self._sent_at is None:
             return self._ttl / 6
         return max(self._ttl / 30, self._sent_at + self._ttl / 3 - self._clock())
+
+    pause = seconds_until_due  # released name
 
     def is_ours(self) -> bool:
         """Return whether this bridge holds the lease. Sends no request; safe in any thread."""
@@ -129,7 +135,7 @@ class Lease:
         """Whether this bridge held the lease, and failed to renew it in time."""
         return self._sent_at is not None and not self._is_younger_than(self._ttl * 2 / 3)
 
-    def hold(self) -> bool:
+    def take_or_renew_if_due(self) -> bool:
         """Take the lease, or renew it after a third of its duration; return whether it is ours.
 
         Raises:
@@ -146,6 +152,8 @@ class Lease:
                 return True
             self._sent_at = None
             raise
+
+    hold = take_or_renew_if_due  # released name
 
     def renew(self) -> bool:
         """Take or renew the lease now, as before each irreversible write.
@@ -168,19 +176,23 @@ class Lease:
         sent_at = self._sent_at  # read once, since another thread may change it
         return sent_at is not None and self._clock() < sent_at + seconds
 
-    def report(self, unreadable: Seen, unchecked: Mapping[str, Unchecked] | None = None) -> None:
+    def store_vault_errors(
+        self, unreadable: VaultErrors, unchecked: Mapping[str, UncheckedCause] | None = None
+    ) -> None:
         """Store unreadable and unchecked secrets with the lease; write at once after a change.
 
         Raises:
             SwarmError: No answer came; the next renewal writes it.
         """
-        text = write_seen(unreadable) if unreadable else ""
+        text = write_vault_errors(unreadable) if unreadable else ""
         holder = replace(self._me, unchecked=unchecked or {})
         if (text, holder) == (self._report, self._me):
             return
         self._report, self._me = text, holder
         if self._sent_at is not None:
             self._take()
+
+    report = store_vault_errors  # released name
 
     def release(self) -> None:
         """Release the lease, if it is ours, so that another bridge can take it at once."""
@@ -233,26 +245,31 @@ class Lease:
         config = self._swarm.config(lease_config_name(self._instance))
         holder = _holder(config)
         if config is not None and holder and not self._is_free(config, holder):
-            self._sent_at, self.other = None, holder
+            self._sent_at, self.other_holder = None, holder
             return False
         # A clean-up has removed our lease. Any bridge that had led since would have left a new one.
         is_only_removed = config is None and self.is_ours()
         if not is_only_removed and (holder is None or not self.is_held_by(holder)):
             self.takeovers += 1  # before the write, which may land without an answer
         holding = replace(self._me, at=timestamp(time.time()), watch_period=self.watch_period)
-        labels = self._labels() | {HOLDER: holding.write()}
-        labels |= {SEEN: self._report} if self._report else {}
+        labels = self._labels() | {HOLDER_LABEL: holding.write()}
+        labels |= {VAULT_ERRORS_LABEL: self._report} if self._report else {}
         if config is None:
             self._swarm.create_config(lease_config_name(self._instance), _DATA, labels)
         else:
             self._swarm.set_config_labels(config, labels)
-        self._sent_at, self._unchanged_since, self.other, self.mine = sent_at, None, None, holding
+        self._sent_at, self._unchanged_since, self.other_holder, self.own_holder = (
+            sent_at,
+            None,
+            None,
+            holding,
+        )
         return True
 
-    def _is_free(self, config: dict[str, Any], holder: Holder) -> bool:
+    def _is_free(self, config: dict[str, Any], holder: LeaderLeaseHolder) -> bool:
         if (
             self.is_held_by(holder)
-            or has_ended(holder.process)
+            or has_exited(holder.process)
             or self._container_has_exited(holder)
         ):
             return True
@@ -261,19 +278,19 @@ class Lease:
             self._unchanged_since = index, self._clock()
         return self._clock() >= self._unchanged_since[1] + self._ttl
 
-    def _container_has_exited(self, holder: Holder) -> bool:
+    def _container_has_exited(self, holder: LeaderLeaseHolder) -> bool:
         """Return whether the holder's container is known to have exited or restarted."""
         if not holder.container:
             return False
         if holder.container == self._me.container:
             return namespace_of(holder.process) != namespace_of(self._me.process)
-        return task_has_ended(self._swarm.tasks(), holder.container)
+        return task_has_finished(self._swarm.tasks(), holder.container)
 
     def _labels(self) -> dict[str, str]:
         return {f"{PREFIX}instance": self._instance}
 
 
-def holder_of(swarm: Swarm, instance: str) -> Holder | None:
+def read_lease_holder(swarm: Swarm, instance: str) -> LeaderLeaseHolder | None:
     """Return the bridge that holds an instance's lease, or was the last to hold it.
 
     Whether a holder's container has exited is only looked up once its heartbeat is overdue.
@@ -282,19 +299,19 @@ def holder_of(swarm: Swarm, instance: str) -> Holder | None:
         SwarmUnreachable: The swarm gives no usable answer.
     """
     holder = _holder(swarm.config(lease_config_name(instance)))
-    if holder is None or not holder.holds(now := time.time()):
+    if holder is None or not holder.is_unexpired(now := time.time()):
         return holder
-    exited = has_ended(holder.process)
-    if not exited and holder.container and holder.age(now) > TTL / 2:
-        exited = task_has_ended(swarm.tasks(), holder.container)
+    exited = has_exited(holder.process)
+    if not exited and holder.container and holder.age(now) > LEADER_LEASE_TTL / 2:
+        exited = task_has_finished(swarm.tasks(), holder.container)
     return replace(holder, ended=exited)
 
 
-def _holder(config: dict[str, Any] | None) -> Holder | None:
-    return Holder.read((config or {}).get("Spec", {}).get("Labels") or {})
+def _holder(config: dict[str, Any] | None) -> LeaderLeaseHolder | None:
+    return LeaderLeaseHolder.read((config or {}).get("Spec", {}).get("Labels") or {})
 
 
-class Lead:
+class Leadership:
     """The leadership of an instance, as far as this bridge knows it.
 
     Args:
@@ -302,42 +319,44 @@ class Lead:
         stopping: Returns whether this bridge was asked to stop.
 
     Attributes:
-        leads: Whether this bridge held the lease after the latest ``take``.
+        leads: Whether this bridge held the lease after the latest ``take_or_keep``.
         leader: Host of the leader if that is another bridge; else empty.
-        begun: Whether this bridge became the leader with the latest ``take``. Its cached state is
-            then outdated, since another bridge may have acted in between.
+        just_took_over: Whether this bridge became the leader with the latest ``take_or_keep``. Its
+            cached state is then outdated, since another bridge may have acted in between.
     """
 
-    def __init__(self, lease: Lease, stopping: Callable[[], bool]) -> None:
+    def __init__(self, lease: LeaderLease, stopping: Callable[[], bool]) -> None:
         self.lease = lease
         self._stopping = stopping
         self.leads = False
         self.leader = ""
-        self.begun = False
+        self.just_took_over = False
         self._lost = False
         self._takeovers = 0
 
-    def take(self) -> bool:
+    def take_or_keep(self) -> bool:
         """Take or keep the lease if possible; return whether this bridge leads.
 
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        leads = self.lease.hold()
-        self.leader = self.lease.other.host if self.lease.other else ""
+        leads = self.lease.take_or_renew_if_due()
+        self.leader = self.lease.other_holder.host if self.lease.other_holder else ""
         # Another bridge may have led and exited since the last cycle, without this one seeing it.
         took_over = self.lease.takeovers != self._takeovers
-        self.begun = leads and (self._lost or not self.leads or took_over)
+        self.just_took_over = leads and (self._lost or not self.leads or took_over)
         self._takeovers = self.lease.takeovers
         self.leads, self._lost = leads, False
         return leads
 
-    @property
-    def holder(self) -> Holder | None:
-        """The leader, whether this bridge or another, as far as this one knows."""
-        return self.lease.other or (self.lease.mine if self.leads else None)
+    take = take_or_keep  # released name
 
-    def keep(self) -> bool:
+    @property
+    def holder(self) -> LeaderLeaseHolder | None:
+        """The leader, whether this bridge or another, as far as this one knows."""
+        return self.lease.other_holder or (self.lease.own_holder if self.leads else None)
+
+    def renew_if_due(self) -> bool:
         """Renew the lease if that is due, as during a long read; return False once it is lost.
 
         A bridge that does not lead has nothing to lose.
@@ -345,7 +364,7 @@ class Lead:
         if not self.leads or self._lost:
             return not self._lost
         try:
-            self._lost = not self.lease.hold()
+            self._lost = not self.lease.take_or_renew_if_due()
         except SwarmError:
             self._lost = True
         except Cancelled:
@@ -353,6 +372,8 @@ class Lead:
                 raise
             self._lost = True
         return not self._lost
+
+    keep = renew_if_due  # released name
 
     def fence(self) -> bool:
         """Renew the lease before an irreversible write; return whether it is still ours.
@@ -363,3 +384,9 @@ class Lead:
             return self.lease.renew()
         except SwarmError:
             return False
+
+
+# Former names, which are released.
+Lease = LeaderLease
+holder_of = read_lease_holder
+Lead = Leadership

@@ -17,7 +17,7 @@ from typing import Any
 
 from bridge.errors import LoginRefused, SwarmError, VaultError
 from bridge.model.reporting.events import Event
-from bridge.runtime.logs import logger, where
+from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -40,19 +40,21 @@ class StandBy:
         self._thread: threading.Thread | None = None
         self._refusal = ""
 
-    def look(self) -> str:
+    def keep_ready(self) -> str:
         """Keep the login alive; return why this bridge is unfit, or an empty string."""
         logging_in = self._thread is not None and self._thread.is_alive()
-        if not logging_in and not self._vault.is_warm:
+        if not logging_in and not self._vault.has_fresh_token:
             self._thread = threading.Thread(target=self._log_in, daemon=True)
             self._thread.start()
         if not self._refusal or not self._is_being_updated():
             return ""
         return f"it was started with a credential that cannot be used: {self._refusal}"
 
+    look = keep_ready  # released name
+
     def _log_in(self) -> None:
         try:
-            self._vault.warm_up()
+            self._vault.ensure_fresh_token()
             self._refusal = ""
         except LoginRefused as error:
             if not self._refusal:
@@ -61,7 +63,7 @@ class StandBy:
         except VaultError:
             pass  # an outage says nothing about the credential; the next call retries
         except Exception as error:  # noqa: BLE001 - the standby must survive any error
-            logger().error(Event.VAULT_WATCH_FAILED, error=where(error))
+            logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
 
     def _is_being_updated(self) -> bool:
         """Return whether the engine is updating the service that this bridge belongs to.

@@ -25,39 +25,39 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from bridge.config import Configuration
-from bridge.decide.commands.selection import Selection
+from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.next_cycle.cadence import (
-    ELECTION,
-    EventPace,
+    SWARM_ELECTION_TIMEOUT,
+    EventRateLimiter,
     pause_after_cycle,
-    pause_after_trouble,
+    pause_after_error,
 )
-from bridge.errors import NO_ANSWER, BridgeError, Cancelled, Exit, PlanDiffers, VaultError
-from bridge.evidence.auditor import Unwritten
-from bridge.health.endpoint import ask_view
+from bridge.errors import ELECTION_ERRORS, BridgeError, Cancelled, Exit, PlanDiffers, VaultError
+from bridge.evidence.auditor import PendingEvidence
+from bridge.health.endpoint import query_vault_snapshot
 from bridge.health.heartbeat import Heartbeat
-from bridge.loop.outage import Knowledge
-from bridge.loop.reconcile import Reconciler, Step
+from bridge.loop.outage import LastSwarmRead
+from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
-from bridge.model.cycle.leadership import TTL
+from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.reporting.vitals import words_of_vault
-from bridge.model.stored.requests import FIELDS, FieldsWish
-from bridge.model.text.suggestions import nearest
+from bridge.model.reporting.vitals import vault_problem_message
+from bridge.model.stored.requests import FIELDS, FileFieldsRequest
+from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
 from bridge.model.versions.source import Source
-from bridge.observe.swarm.events import Event, Listener, is_heartbeat
-from bridge.report.log.changes import Lifecycle
+from bridge.observe.swarm.events import Event, EventListener, is_heartbeat
+from bridge.report.log.changes import LifecycleLog
 from bridge.runtime.clock import Clock
-from bridge.runtime.logs import identify, logger
+from bridge.runtime.logs import bind_identity, logger
 from bridge.runtime.processes import this_account, this_host
 from bridge.runtime.wakeup import Wakeup
-from bridge.servers.label_writes import amend_state
+from bridge.servers.label_writes import update_existing_state
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -65,17 +65,17 @@ from bridge.servers.vault import Vault
 if TYPE_CHECKING:
     from bridge.model.cycle.plan_file import PlanFile
 
-CREDENTIAL_LOOK = 3600.0
+CREDENTIAL_LOOKUP_INTERVAL = 3600.0
 """Seconds between look-ups of the expiry of the bridge's own credential, if `http` is set."""
 
-CREDENTIAL_AGAIN = 60.0
+CREDENTIAL_LOOKUP_RETRY = 60.0
 """Seconds until that look-up is retried after Vault did not answer."""
 
-PROMPT = 0.2
+LEADER_REFRESH_TIMEOUT = 0.2
 """Timeout in seconds for prompting the leader to read Vault; its answer is not needed."""
 
 
-class OtherConfiguration(BridgeError):
+class LeaderConfigurationDiffers(BridgeError):
     """The leader is another bridge with a different configuration."""
 
     exit_code = Exit.HELD
@@ -102,7 +102,7 @@ class Loop:
         rechecks: The logins that the previous loop kept for ``precheck``.
 
     Attributes:
-        ended: Whether ``stop`` was called, as opposed to ``interrupt``.
+        is_stopped: Whether ``stop`` was called, as opposed to ``interrupt``.
     """
 
     def __init__(
@@ -110,16 +110,16 @@ class Loop:
         configuration: Configuration,
         *,
         clock: Clock | None = None,
-        ttl: float = TTL,
+        ttl: float = LEADER_LEASE_TTL,
         vault: Vault | None = None,
         swarm: Swarm | None = None,
         pulse: Heartbeat | None = None,
         publish: Callable[[CycleReport], object] | None = None,
-        unwritten: Unwritten | None = None,
-        knowledge: Knowledge | None = None,
+        unwritten: PendingEvidence | None = None,
+        knowledge: LastSwarmRead | None = None,
         rechecks: Rechecks | None = None,
     ) -> None:
-        identify(configuration.desired.instance, this_host())
+        bind_identity(configuration.desired.instance, this_host())
         log = logger()
         self._desired = configuration.desired
         self._docker = configuration.settings.docker
@@ -133,19 +133,21 @@ class Loop:
             configuration, self._wiring, self._clock, log, unwritten, knowledge
         )
         self._outages = self._reconciler.outages
-        self._lifecycle = Lifecycle(log)
+        self._lifecycle = LifecycleLog(log)
         self._wakeup = Wakeup()
         self._heartbeat = pulse or Heartbeat(self._clock.boot)
-        self._heartbeat.follow(lambda: self._wiring.work.progress, self._outages.outage)
+        self._heartbeat.track_progress(
+            lambda: self._wiring.cycle_cancellation.progress, self._outages.outage
+        )
         self._publish = publish or (lambda _: None)
         self._credential_lookup_due = 0.0 if configuration.settings.http else inf
         self._credential_expiry: float | None = None
-        self._is_token_ending = False
-        self._event_pace = EventPace()
+        self._is_token_expiring = False
+        self._event_pace = EventRateLimiter()
         self._resumed_at = self._clock.boot()
         self._failures = 0
-        self._unfit_reason = ""
-        self.ended = False
+        self._cannot_lead_reason = ""
+        self.is_stopped = False
 
     @property
     def leads(self) -> bool:
@@ -163,22 +165,24 @@ class Loop:
 
     def stop(self) -> None:
         """Stop the loop permanently after the current action; safe in a signal handler."""
-        self.ended = True
+        self.is_stopped = True
         self.interrupt()
 
     def interrupt(self) -> None:
         """Leave the loop after the current action, as for a reload; safe in a signal handler."""
         self._cancellation.cancel()
-        self._wakeup.ring()
+        self._wakeup.wake()
 
-    def credential_end(self) -> float | None:
+    def credential_expiry(self) -> float | None:
         """Return when the bridge's own Vault credential expires, if Vault reports that."""
         try:
-            return self._wiring.vault.credential_end()
+            return self._wiring.vault.credential_expiry()
         except VaultError:
             return None
 
-    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    credential_end = credential_expiry  # released name
+
+    def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state for a local command; safe in any thread.
 
         Returns None while this bridge does not watch Vault: it is a standby, or no cycle has begun
@@ -188,7 +192,9 @@ class Loop:
             patience: Timeout in seconds for Vault's answers.
             again: Sources that must be read again.
         """
-        return self._reconciler.told(patience, again)
+        return self._reconciler.vault_snapshot(patience, again)
+
+    told = vault_snapshot  # released name
 
     @property
     def memory(self) -> Memory:
@@ -201,15 +207,17 @@ class Loop:
         """Return the observed world and the plan of one cycle, without applying it."""
         return self._reconciler.plan(self._pause)
 
-    def lead(self) -> bool:
+    def try_to_lead(self) -> bool:
         """Take or keep the leader's lease if possible; return whether this bridge leads.
 
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        return self._reconciler.lead()
+        return self._reconciler.try_to_lead()
 
-    def step(self, *, vault: bool = False) -> Step:
+    lead = try_to_lead  # released name
+
+    def step(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle; if another bridge leads, observe and decide without applying.
 
         Args:
@@ -220,24 +228,24 @@ class Loop:
         """
         return self._reconciler.step(vault=vault)
 
-    def step_or_stand_by(self) -> Step | None:
+    def step_or_stand_by(self) -> CycleResult | None:
         """Run one cycle; return None if another bridge leads.
 
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        leads = self.lead()
-        self._unfit_reason = "" if leads else self._reconciler.stand_by()
+        leads = self.try_to_lead()
+        self._cannot_lead_reason = "" if leads else self._reconciler.stand_by()
         return self.step() if leads else None
 
-    def pause_after(self, step: Step | None, end: float | None = None) -> float:
+    def pause_after(self, step: CycleResult | None, end: float | None = None) -> float:
         """Return the seconds until the next cycle is due.
 
         Args:
             step: The latest cycle; None if another bridge leads.
             end: The deadline of the whole run, on the boot clock.
         """
-        lease_pause = self._wiring.lease.pause
+        lease_pause = self._wiring.lease.seconds_until_due
         if step is None:
             return lease_pause
         if step.acted:
@@ -245,9 +253,9 @@ class Loop:
         return pause_after_cycle(
             step.plan,
             self._clock(),
-            vault_due=self._reconciler.vault_due,
+            vault_due=self._reconciler.next_vault_read_at,
             lease=lease_pause,
-            login=self._wiring.vault.pause,
+            login=self._wiring.vault.seconds_until_renewal,
             left=None if end is None else end - self._clock.boot(),
         )
 
@@ -258,13 +266,13 @@ class Loop:
         self._wiring.rechecks.keeps_running = True
         with (
             self.listening(),
-            self._reconciler.watching(self._wakeup.ring),
+            self._reconciler.watching(self._wakeup.wake),
             self._outages.watching(self._wiring.vault),
         ):
-            while not self._cancellation.asked:
-                self._pause(self._cycle())
+            while not self._cancellation.is_stop_requested:
+                self._pause(self._run_cycle())
 
-    def _cycle(self) -> float:
+    def _run_cycle(self) -> float:
         """Run one cycle and handle its errors; return the seconds until the next one is due.
 
         As a method of its own, it frees the view and the plan before the next cycle builds new
@@ -274,30 +282,32 @@ class Loop:
         try:
             step = self.step_or_stand_by()
         except Cancelled as error:
-            if not self._cancellation.asked:
+            if not self._cancellation.is_stop_requested:
                 self._outages.record_failure()
-                self._lifecycle.tell_given_up(error)
+                self._lifecycle.log_cancelled_cycle(error)
             return 0.0
         except Exception as error:  # noqa: BLE001 - the service must survive any error
             self._outages.record_failure()
             self._failures += 1
-            pause = pause_after_trouble(self._failures)
-            message = self._lifecycle.tell_trouble(error)
-            self._heartbeat.failed(message, pause)
-            self._publish(self._report(None, began, message))
+            pause = pause_after_error(self._failures)
+            message = self._lifecycle.log_cycle_error(error)
+            self._heartbeat.record_failure(message, pause)
+            self._publish(self._cycle_report(None, began, message))
             return pause
         if step is not None:
             self._failures = 0
-            self._lifecycle.tell_cycle()
+            self._lifecycle.record_successful_cycle()
         pause = self.pause_after(step)
-        self._heartbeat.ended(pause, self.leader, step.world if step else None, self._unfit_reason)
-        report = self._report(step, began)
+        self._heartbeat.record_cycle(
+            pause, self.leader, step.world if step else None, self._cannot_lead_reason
+        )
+        report = self._cycle_report(step, began)
         if step is not None:
             report = replace(report, credential_ends=self._cached_credential_expiry(step.world))
         self._publish(report)
         return pause
 
-    def _report(self, step: Step | None, began: float, error: str = "") -> CycleReport:
+    def _cycle_report(self, step: CycleResult | None, began: float, error: str = "") -> CycleReport:
         """Return the report of a cycle that started at ``began``, on the boot clock."""
         return CycleReport(
             at=self._clock(),
@@ -317,17 +327,17 @@ class Loop:
         If Vault does not answer, the cached value stays in use.
         """
         now = self._clock.boot()
-        if self._is_token_ending != self._wiring.vault.is_token_ending:
+        if self._is_token_expiring != self._wiring.vault.is_token_at_max_ttl:
             # Its last period may be shorter than an hour; or a fresh token has replaced it.
-            self._is_token_ending = not self._is_token_ending
+            self._is_token_expiring = not self._is_token_expiring
             self._credential_lookup_due = now
-        if now >= self._credential_lookup_due and not words_of_vault(world.vault):
-            self._credential_lookup_due = now + CREDENTIAL_AGAIN
+        if now >= self._credential_lookup_due and not vault_problem_message(world.vault):
+            self._credential_lookup_due = now + CREDENTIAL_LOOKUP_RETRY
             with suppress(Cancelled, VaultError):
-                self._credential_expiry = self._wiring.vault.credential_end()
-                self._credential_lookup_due = now + CREDENTIAL_LOOK
-                if self._is_token_ending and self._credential_expiry is not None:
-                    self._lifecycle.log_token_end(self._credential_expiry)
+                self._credential_expiry = self._wiring.vault.credential_expiry()
+                self._credential_lookup_due = now + CREDENTIAL_LOOKUP_INTERVAL
+                if self._is_token_expiring and self._credential_expiry is not None:
+                    self._lifecycle.log_token_expiry(self._credential_expiry)
         return self._credential_expiry
 
     def sync(
@@ -359,22 +369,22 @@ class Loop:
         """
         began = self._clock.boot()
         deadline = began + timeout if timeout is not None else None
-        selection = Selection(self._desired, names)
-        if not selection.has_only_entries:
+        selection = SecretSelection(self._desired, names)
+        if not selection.are_all_configured:
             _require_known(selection, *self.plan())  # before a rollout is started and abandoned
         if reviewed:
             self._restrict_to_reviewed(reviewed)
-        with self.listening(), self._reconciler.watching(self._wakeup.ring):
+        with self.listening(), self._reconciler.watching(self._wakeup.wake):
             # Most of a timeout is left for the work that the first decision may find.
             self._reconciler.defer_next_decision(inf if timeout is None else timeout / 10)
-            step = self._complete_step(vault=True)
-            if apply_fields and self._request_fields(step, names):
-                step = self._complete_step()
-            self._prompt_leader(step)
-            while not (self._is_finished(step, selection) or self._cancellation.asked):
+            step = self._step_until_complete(vault=True)
+            if apply_fields and self._request_file_field_changes(step, names):
+                step = self._step_until_complete()
+            self._ask_leader_to_read_vault(step)
+            while not (self._is_finished(step, selection) or self._cancellation.is_stop_requested):
                 self._require_same_configuration(step)
                 if progress:
-                    progress(self._report(step, began))
+                    progress(self._cycle_report(step, began))
                 if deadline is not None and self._clock.boot() >= deadline:
                     break
                 self._wait_for_first_read(step, deadline)
@@ -383,24 +393,24 @@ class Loop:
                 with suppress(Cancelled):
                     step = self._step_with_retry(deadline)
         if progress:
-            progress(self._report(step, began))
+            progress(self._cycle_report(step, began))
         _require_known(selection, step.world, step.plan)  # its tree may have been unreadable
         return step.plan, self._is_finished(step, selection)
 
-    def _is_finished(self, step: Step, selection: Selection) -> bool:
+    def _is_finished(self, step: CycleResult, selection: SecretSelection) -> bool:
         return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
-    def _wait_for_first_read(self, step: Step, deadline: float | None) -> None:
+    def _wait_for_first_read(self, step: CycleResult, deadline: float | None) -> None:
         """Skip idle cycles while paths are unread, until a renewal or the deadline is due."""
         if not (step.plan.chains or step.plan.rolling):
             idle = replace(step, plan=replace(step.plan, holds=()))
             self._reconciler.wait_for_vault(self.pause_after(idle, deadline))
 
-    def _prompt_leader(self, step: Step) -> None:
+    def _ask_leader_to_read_vault(self, step: CycleResult) -> None:
         """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""
         if self._interval_is_auto and step.leader and not step.plan.finished:
             labels = [source_label(source) for source in step.world.vault.paths]
-            ask_view(self._desired.instance, labels, PROMPT)
+            query_vault_snapshot(self._desired.instance, labels, LEADER_REFRESH_TIMEOUT)
 
     def _restrict_to_reviewed(self, reviewed: PlanFile) -> None:
         """Verify that the reviewed plan matches the due changes, and allow no others from now on.
@@ -410,12 +420,12 @@ class Loop:
         """
         from bridge.model.cycle.plan_file import PlanFile  # noqa: PLC0415 - only for plans
 
-        if not self.lead():
+        if not self.try_to_lead():
             raise PlanDiffers(
                 f"the bridge on {self.leader} leads, and carries out changes as it finds them",
                 hint="stop it, then make a new plan and carry that out",
             )
-        desired, forecast = self._desired, self._reconciler.foresee(*self.plan())
+        desired, forecast = self._desired, self._reconciler.forecast(*self.plan())
         at = timestamp(self._clock())
         due = PlanFile.of(desired.instance, desired.digest, at, forecast.changes)
         differences = reviewed.differences(due)
@@ -426,56 +436,63 @@ class Loop:
                 f" now:{listed}\nReview a new one: `vault-bridge plan --out FILE`. If this plan was"
                 " interrupted, the new one has what is left."
             )
-        self._reconciler.keep_to(reviewed)
+        self._reconciler.restrict_to_reviewed(reviewed)
 
-    def _require_same_configuration(self, step: Step) -> None:
-        """Raise ``OtherConfiguration`` if another bridge leads with a different configuration."""
-        if step.leader and not self._wiring.lease.agrees:
-            raise OtherConfiguration(
+    def _require_same_configuration(self, step: CycleResult) -> None:
+        """Raise ``LeaderConfigurationDiffers`` if the leader has a different configuration."""
+        if step.leader and not self._wiring.lease.holder_has_same_config:
+            raise LeaderConfigurationDiffers(
                 f"the bridge on {step.leader} leads, and goes by another configuration",
                 hint="let it read its own again (`systemctl reload`), or stop it while this"
                 " command runs",
             )
 
-    def _request_fields(self, step: Step, only: Collection[str]) -> bool:
+    def _request_file_field_changes(
+        self, step: CycleResult, selected_names: Collection[str]
+    ) -> bool:
         """Request that changed file fields are applied; return whether there are any.
 
         A leader with a different configuration would see no change, and drop the request.
         """
         names = {n.secret for n in step.plan.notices if n.reason == Reason.FIELDS_CHANGED}
-        if only:
-            names.intersection_update(only)
+        if selected_names:
+            names.intersection_update(selected_names)
         if not names or not step.world.swarm.has_state:
             return False
         self._require_same_configuration(step)
-        request = FieldsWish(timestamp(self._clock()), by=this_account()).write()
+        request = FileFieldsRequest(timestamp(self._clock()), by=this_account()).write()
         labels = {f"{FIELDS}{name}": request for name in names}
-        amend_state(self._wiring.swarm, self._desired.instance, labels, {})
-        self._reconciler.follower.forget()  # the write's event may miss the next cycle
+        update_existing_state(self._wiring.swarm, self._desired.instance, labels, {})
+        self._reconciler.swarm_cache.invalidate_all()  # the write's event may miss the next cycle
         return True
 
-    def _complete_step(self, *, vault: bool = False) -> Step:
+    def _step_until_complete(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle, repeating it if the lease is lost midway. Raises ``Cancelled``."""
         while True:
             try:
                 return self.step(vault=vault)
             except Cancelled:
-                if self._cancellation.asked:
+                if self._cancellation.is_stop_requested:
                     raise
 
-    def _step_with_retry(self, deadline: float | None) -> Step:
-        """Run one cycle, retrying for ``ELECTION`` seconds while the swarm does not answer."""
-        retry_until = min(self._clock.boot() + ELECTION, inf if deadline is None else deadline)
+    def _step_with_retry(self, deadline: float | None) -> CycleResult:
+        """Run one cycle, and retry while the swarm does not answer.
+
+        It retries for ``SWARM_ELECTION_TIMEOUT`` seconds.
+        """
+        retry_until = min(
+            self._clock.boot() + SWARM_ELECTION_TIMEOUT, inf if deadline is None else deadline
+        )
         while True:
             try:
-                step = self._complete_step()
-            except NO_ANSWER as error:
+                step = self._step_until_complete()
+            except ELECTION_ERRORS as error:
                 if self._clock.boot() >= retry_until:
                     raise
-                self._lifecycle.tell_trouble(error)
-                self._pause(pause_after_trouble(1))
+                self._lifecycle.log_cycle_error(error)
+                self._pause(pause_after_error(1))
             else:
-                self._lifecycle.tell_cycle()
+                self._lifecycle.record_successful_cycle()
                 return step
 
     # --- the wait between two cycles -------------------------------------------------------------
@@ -486,18 +503,20 @@ class Loop:
         If the next cycle is due anyway, it observes every change that the events announced.
         """
         began = self._clock.boot()
-        if seconds > 0 and self._wakeup.wait(seconds) and not self._cancellation.asked:
+        if seconds > 0 and self._wakeup.wait(seconds) and not self._cancellation.is_stop_requested:
             now = self._clock.boot()
             pause = self._event_pace.pause(now, took=began - self._resumed_at)
             with suppress(Cancelled):
                 self._cancellation.sleep(min(began + seconds - now, pause))
-        self._wakeup.silence()
+        self._wakeup.clear()
         self._resumed_at = self._clock.boot()
 
     def listening(self) -> AbstractContextManager[None]:
         """Listen to the swarm's events in the background."""
-        follower = self._reconciler.follower
-        listener = Listener(lambda: Swarm(self._docker), self._wakeup, self._is_relevant, follower)
+        follower = self._reconciler.swarm_cache
+        listener = EventListener(
+            lambda: Swarm(self._docker), self._wakeup, self._is_relevant, follower
+        )
         return listener.listening()
 
     def _is_relevant(self, event: Event) -> bool:
@@ -505,9 +524,13 @@ class Loop:
         return not (self.leads and is_heartbeat(event, self._desired.instance))
 
 
-def _require_known(selection: Selection, world: World, plan: Plan) -> None:
+def _require_known(selection: SecretSelection, world: World, plan: Plan) -> None:
     """Raise ``UnknownSecret`` for the first selected name that is unknown."""
-    for name in selection.unknown(plan, world):
-        similar = nearest(name, (condition.name for condition in plan.conditions))
+    for name in selection.unknown_names(plan, world):
+        similar = closest_name(name, (condition.name for condition in plan.conditions))
         hint = f"did you mean {similar}?" if similar else "`vault-bridge status` lists them all"
         raise UnknownSecret(f"there is no secret {name}", hint=hint)
+
+
+# Former names, which are released.
+OtherConfiguration = LeaderConfigurationDiffers

@@ -23,18 +23,18 @@ from functools import partial
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.lifetimes import last_known_lives
+from bridge.decide.credentials.lifetimes import last_known_validity
 from bridge.decide.credentials.outage import (
-    kept_credential,
-    next_lookup,
+    credential_status_in_outage,
+    next_lookup_at,
     renewals_in_outage,
-    versions_to_keep,
+    versions_to_keep_alive,
 )
-from bridge.decide.credentials.remembered import remembered_expiry
-from bridge.decide.credentials.stage import vanished
+from bridge.decide.credentials.remembered_expiry import remembered_expiry
+from bridge.decide.credentials.stage import first_missed_times
 from bridge.errors import Cancelled, VaultError
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import Tend, TendGeneration
+from bridge.model.cycle.actions import CredentialStep, TendGeneration
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.world import World
@@ -45,34 +45,34 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
-from bridge.observe.vault.read import look_at_generation, look_at_vault
+from bridge.observe.vault.read import look_up_generation, read_vault_view
 from bridge.report.log.actions import ActionLog
 from bridge.report.outage import describe_outage
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
-from bridge.runtime.logs import Log, where
+from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, StillRunning
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
-TICK = 0.5
+CHECK_INTERVAL = 0.5
 """Seconds between two checks whether the swarm is away, and between two rounds of renewals."""
 
-RENEW_AFTER = 1.0
+RENEW_AFTER_SILENCE = 1.0
 """Seconds without an answer of the engine after which renewals no longer wait for the cycle."""
 
-REPORT_AFTER = 10.0
+REPORT_AFTER_SILENCE = 10.0
 """Seconds without an answer after which the outage is reported, although no cycle has failed."""
 
 
 @dataclass(slots=True)
-class Knowledge:
+class LastSwarmRead:
     """Carries the latest read of the swarm from one loop to the next, so that a reload keeps it."""
 
     last_read: LastRead | None = None
 
 
-class Renewer:
+class OutageLeaseRenewer:
     """Renews the leases of one read of the swarm, during one outage. Not thread-safe.
 
     Args:
@@ -94,31 +94,33 @@ class Renewer:
         self._writes = writes
         self._clock = clock
         self._action_log = ActionLog(log, desired.instance)
-        self._action_log.follow(last_read.swarm)
+        self._action_log.set_view(last_read.swarm)
         self._roles: dict[Source, Document | Unreadable] = {}
         self._generations = dict(last_read.generations)
         self._memory = Memory()
-        self._due: dict[str, float] = {}
-        self._remember()
+        self._next_lookup_at: dict[str, float] = {}
+        self._update_memory()
         self._versions = sorted(
-            versions_to_keep(last_read, desired.instance),
+            versions_to_keep_alive(last_read, desired.instance),
             key=lambda version: remembered_expiry(version, self._memory) or inf,
         )
 
     def outage(self, since: float) -> Outage:
         """Return the state of all credentials, without a request."""
         context = self._context()
-        credentials = tuple(kept_credential(version, context) for version in self._versions)
+        credentials = tuple(
+            credential_status_in_outage(version, context) for version in self._versions
+        )
         return Outage(since=since, credentials=credentials)
 
     def renew(self, may_go_on: Callable[[], bool] = lambda: True) -> None:
         """Look up and renew the leases that are due, for as long as ``may_go_on`` is true."""
-        self._vault.keep()
+        self._vault.renew_token_if_due()
         for action, finish in self._writes.finished():
             if isinstance(action, TendGeneration):
                 self._attempt(action, finish)
         for version in self._versions:
-            if self._clock() < self._due.get(version.id, 0.0):
+            if self._clock() < self._next_lookup_at.get(version.id, 0.0):
                 continue
             if not may_go_on():
                 return
@@ -127,19 +129,19 @@ class Renewer:
     def _renew_if_due(self, version: SecretVersion) -> None:
         # The lookup comes right before the renewal: it shows whether a leader has shortened it.
         self._read_role(version)
-        self._look_up(version)
+        self._look_up_lease(version)
         chains = renewals_in_outage(version, self._context()).chains
         for (action,) in chains:
             if isinstance(action, TendGeneration) and not self._writes.blocks(action):
-                self._attempt(action, partial(self._send, action, version))
+                self._attempt(action, partial(self._send_renewal, action, version))
         if chains:
-            self._look_up(version)
-        self._due[version.id] = next_lookup(version, self._context())
+            self._look_up_lease(version)
+        self._next_lookup_at[version.id] = next_lookup_at(version, self._context())
 
-    def _send(self, action: TendGeneration, version: SecretVersion) -> Outcome:
+    def _send_renewal(self, action: TendGeneration, version: SecretVersion) -> Outcome:
         leases, leased = self._writes.session.leases, version.leased
         assert leased  # noqa: S101 - only generations are kept
-        if action.step == Tend.RENEW_LEASE:
+        if action.step == CredentialStep.RENEW_LEASE:
             write = partial(leases.renew, leased.lease)
         else:
             write = partial(leases.renew_token, leased.accessor)
@@ -147,28 +149,32 @@ class Renewer:
 
     def _attempt(self, action: TendGeneration, operation: Callable[[], Outcome]) -> None:
         try:
-            self._action_log.tell(operation())
+            self._action_log.log_action(operation())
         except StillRunning:
             pass  # a later round gets the result
         except VaultError as error:
-            self._action_log.tell(Outcome(action, Result.FAILED, str(error)))
+            self._action_log.log_action(Outcome(action, Result.FAILED, str(error)))
 
     def _read_role(self, version: SecretVersion) -> None:
         """Read the role for its limits; after an error, its last answer stays in use."""
         source = version.lease_role or version.identity.source
         if source.leased:
-            answer = look_at_vault(self._vault, Units((source,)), self._clock()).at(source)
+            answer = read_vault_view(self._vault, ReadUnits((source,)), self._clock()).result_for(
+                source
+            )
             if source not in self._roles or not isinstance(answer, Unreadable):
                 self._roles[source] = answer
 
-    def _look_up(self, version: SecretVersion) -> None:
+    def _look_up_lease(self, version: SecretVersion) -> None:
         if version.leased and version.leased.is_tracked:
-            self._generations[version.id] = look_at_generation(self._vault, version, self._clock())
-            self._remember()
+            self._generations[version.id] = look_up_generation(self._vault, version, self._clock())
+            self._update_memory()
 
-    def _remember(self) -> None:
+    def _update_memory(self) -> None:
         context = self._context()
-        self._memory = Memory(vanished=vanished(context), lives=last_known_lives(context))
+        self._memory = Memory(
+            vanished=first_missed_times(context), lives=last_known_validity(context)
+        )
 
     def _context(self) -> Context:
         now = self._clock()
@@ -176,8 +182,8 @@ class Renewer:
         return Context(self._desired, World(view, self._swarm), self._memory, now)
 
 
-class OutageWatch:
-    """Notices that the swarm is away, and runs a ``Renewer`` until it is read again.
+class SwarmOutageMonitor:
+    """Notices that the swarm is away, and runs a ``OutageLeaseRenewer`` until it is read again.
 
     Args:
         silent_since: Returns since when the engine owes an answer, on the boot clock; None if it
@@ -188,13 +194,13 @@ class OutageWatch:
     def __init__(
         self,
         desired: Desired,
-        knowledge: Knowledge,
+        knowledge: LastSwarmRead,
         silent_since: Callable[[], float | None],
         clock: Clock,
         log: Log,
     ) -> None:
         self._desired = desired
-        self._knowledge = knowledge
+        self._last_swarm_read = knowledge
         self._silent_since = silent_since
         self._clock = clock
         self._log = log
@@ -204,25 +210,27 @@ class OutageWatch:
         """The thread's latest result, and the read that it rests on."""
 
     @property
-    def needs_reads(self) -> bool:
+    def standby_needs_reads(self) -> bool:
         """Whether a standby must read the swarm, since there are or may be leased credentials."""
-        last_read = self._knowledge.last_read
+        last_read = self._last_swarm_read.last_read
         if last_read is None or self._is_any_leased():
             return True
-        return bool(versions_to_keep(last_read, self._desired.instance))
+        return bool(versions_to_keep_alive(last_read, self._desired.instance))
+
+    needs_reads = standby_needs_reads  # released name
 
     def record_read(self, last_read: LastRead) -> None:
         """Record a read of the swarm, which ends an outage."""
-        self._knowledge.last_read = last_read
+        self._last_swarm_read.last_read = last_read
         self.record_success()
 
     def record_outcome(self, outcome: Outcome) -> None:
         """Record a generation that was just stored, since the next read may never come."""
-        last_read, created = self._knowledge.last_read, outcome.created
+        last_read, created = self._last_swarm_read.last_read, outcome.created
         if last_read is None or created is None or Leased.read(created.labels) is None:
             return
         swarm = replace(last_read.swarm, secrets=(*last_read.swarm.secrets, created))
-        self._knowledge.last_read = replace(last_read, swarm=swarm)
+        self._last_swarm_read.last_read = replace(last_read, swarm=swarm)
 
     def record_success(self) -> None:
         """Record that the swarm has answered a cycle."""
@@ -238,12 +246,12 @@ class OutageWatch:
 
         Safe in any thread.
         """
-        since = self._away_since(REPORT_AFTER)
+        since = self._unreachable_since(REPORT_AFTER_SILENCE)
         if since is None:
             return None
-        last_read, state = self._knowledge.last_read, self._state
+        last_read, state = self._last_swarm_read.last_read, self._state
         if last_read is None:
-            unknown = Outage(since=since + self._clock.ahead, informed=False)
+            unknown = Outage(since=since + self._clock.boot_offset, informed=False)
             return unknown if self._is_any_leased() else None
         if state is None or state[0] is not last_read or not state[1].credentials:
             return None
@@ -253,7 +261,7 @@ class OutageWatch:
     def watching(self, vault: Vault) -> Iterator[None]:
         """Run the thread until the block exits. It uses its own connections to this Vault."""
         stop, finished = Cancellation(), threading.Event()
-        arguments = (vault, stop.in_place(), finished)
+        arguments = (vault, stop.for_background_thread(), finished)
         threading.Thread(target=self._run, args=arguments, name="outage", daemon=True).start()
         try:
             yield
@@ -264,16 +272,16 @@ class OutageWatch:
     def _is_any_leased(self) -> bool:
         return any(secret.leased or secret.content.lease for secret in self._desired.secrets)
 
-    def _away_since(self, patience: float) -> float | None:
+    def _unreachable_since(self, timeout: float) -> float | None:
         """Return when the swarm went away, on the boot clock; None if it has not.
 
         Args:
-            patience: Seconds for which a call may go unanswered.
+            timeout: Seconds for which a call may go unanswered.
         """
         failed_at, silent_since = self._failed_at, self._silent_since()
         if failed_at is not None:
             return failed_at
-        if silent_since is not None and self._clock.boot() - silent_since >= patience:
+        if silent_since is not None and self._clock.boot() - silent_since >= timeout:
             return silent_since
         return None
 
@@ -286,19 +294,22 @@ class OutageWatch:
 
     def _run(self, vault: Vault, stop: Cancellation, finished: threading.Event) -> None:
         has_crashed = False
-        while not finished.wait(TICK):
-            last_read, since = self._knowledge.last_read, self._away_since(RENEW_AFTER)
+        while not finished.wait(CHECK_INTERVAL):
+            last_read, since = (
+                self._last_swarm_read.last_read,
+                self._unreachable_since(RENEW_AFTER_SILENCE),
+            )
             if last_read is None or since is None:
                 self._state = None
                 self._log_outage()
                 continue
-            session = vault.beside(stop)
+            session = vault.for_thread(stop)
             try:
                 with suppress(Cancelled):
                     self._renew_until_read(last_read, since, session, stop)
             except Exception as error:  # noqa: BLE001 - leases must survive any error
                 if not has_crashed:
-                    self._log.error(Event.VAULT_WATCH_FAILED, error=where(error))
+                    self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
                 has_crashed = True
             finally:
                 session.disconnect()
@@ -309,12 +320,14 @@ class OutageWatch:
         """Renew the leases of one read until the swarm answers again. Raises ``Cancelled``."""
 
         def is_away() -> bool:
-            is_latest = self._knowledge.last_read is last_read
-            return is_latest and self._away_since(RENEW_AFTER) is not None
+            is_latest = self._last_swarm_read.last_read is last_read
+            return is_latest and self._unreachable_since(RENEW_AFTER_SILENCE) is not None
 
         writes = BackgroundWrites(vault, stop, is_away)
-        renewer = Renewer(last_read, self._desired, vault, writes, self._clock, self._log)
-        began = since + self._clock.ahead
+        renewer = OutageLeaseRenewer(
+            last_read, self._desired, vault, writes, self._clock, self._log
+        )
+        began = since + self._clock.boot_offset
         with writes.enabled(lambda: None):
             while is_away():
                 # A round may take long, so its state is published before and after.
@@ -322,4 +335,10 @@ class OutageWatch:
                 renewer.renew(is_away)
                 self._state = last_read, renewer.outage(began)
                 self._log_outage()
-                stop.sleep(TICK)
+                stop.sleep(CHECK_INTERVAL)
+
+
+# Former names, which are released.
+Knowledge = LastSwarmRead
+Renewer = OutageLeaseRenewer
+OutageWatch = SwarmOutageMonitor

@@ -34,11 +34,11 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.inputs.resolve import Asked, resolve
-from bridge.decide.inputs.written_together import other_paths
-from bridge.decide.next_cycle.cadence import full_decision_pause, full_read_pause
-from bridge.decide.reuse.planner import Planner
-from bridge.loop.watch import Watch
+from bridge.decide.inputs.resolve import Resolved, resolve
+from bridge.decide.inputs.written_together import related_paths_to_read
+from bridge.decide.next_cycle.cadence import full_decision_interval, full_read_pause
+from bridge.decide.reuse.planner import IncrementalPlanner
+from bridge.loop.watch import Observer
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import (
@@ -55,7 +55,7 @@ from bridge.runtime.clock import Clock
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Cycle:
+class PlannedCycle:
     """A plan with its inputs.
 
     Attributes:
@@ -63,46 +63,46 @@ class Cycle:
         postpones: Whether the chains that may be postponed wait for a later full read.
     """
 
-    resolved: Asked
+    resolved: Resolved
     world: World
     plan: Plan
     has_full_read: bool
     postpones: bool
 
     @property
-    def due(self) -> Plan:
+    def due_plan(self) -> Plan:
         """The plan with only the chains that are carried out now."""
         return without_postponed(self.plan) if self.postpones else self.plan
 
 
-class Planning:
+class CyclePlanner:
     """Makes the plans of one bridge."""
 
-    def __init__(self, configured: Desired, watch: Watch, clock: Clock) -> None:
+    def __init__(self, configured: Desired, observer: Observer, clock: Clock) -> None:
         self._configured = configured
-        self._watch = watch
+        self._observer = observer
         self._clock = clock
-        self._planner = Planner()
+        self._planner = IncrementalPlanner()
         self._reuse_until: float | None = None  # None while there is nothing to reuse
         self._read_for_writes_at = -inf
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Reuse no earlier result in the next decision."""
-        self._planner.forget()
+        self._planner.clear_cache()
         self._reuse_until = None
 
-    def decide(self, resolved: Asked, world: World, memory: Memory) -> Cycle:
+    def decide(self, resolved: Resolved, world: World, memory: Memory) -> PlannedCycle:
         """Decide on the latest observation."""
-        swarm, now = self._watch.swarm, self._clock.boot()
+        swarm, now = self._observer.swarm, self._clock.boot()
         if swarm.is_whole and self._reuse_until is not None and now >= self._reuse_until:
-            self.forget()  # a result that was reused by mistake does not last
+            self.clear_cache()  # a result that was reused by mistake does not last
         has_full_read = swarm.is_whole or swarm.has_fresh_full_read
-        pause = full_read_pause(swarm.full_read_took, self._planner.waiting)
+        pause = full_read_pause(swarm.full_read_took, self._planner.queued_service_count)
         postpones = not has_full_read and now < self._read_for_writes_at + pause
         plan = self._planner.decide(resolved, world, memory, self._clock(), postpones=postpones)
         if self._reuse_until is None:
-            self._reuse_until = now + full_decision_pause(took=self._clock.boot() - now)
-        return Cycle(
+            self._reuse_until = now + full_decision_interval(took=self._clock.boot() - now)
+        return PlannedCycle(
             resolved=resolved,
             world=world,
             plan=plan,
@@ -110,15 +110,15 @@ class Planning:
             postpones=postpones,
         )
 
-    def after_full_read(self, cycle: Cycle, memory: Memory) -> Cycle:
+    def decide_after_full_read(self, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
         """Read the whole swarm, and decide again.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        return self._decide_on(self._watch.swarm.look_at_all(), cycle, memory)
+        return self._decide_on(self._observer.swarm.read_all(), cycle, memory)
 
-    def confirmed(self, cycle: Cycle, memory: Memory) -> Cycle:
+    def confirm_before_writes(self, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
         """Read again what the due writes rest on, and decide again until all of them have that.
 
         Raises:
@@ -127,12 +127,12 @@ class Planning:
         read_ids: set[str] | None = None
         read_paths: set[Source] = set()
         while True:
-            due = cycle.due
+            due = cycle.due_plan
             if needs_full_read(due) and not cycle.has_full_read:
-                cycle = self.after_full_read(cycle, memory)
+                cycle = self.decide_after_full_read(cycle, memory)
             elif (ids := self._unconfirmed_ids(due, read_ids)) is not None:
                 read_ids = ids | (read_ids or set())
-                swarm = self._watch.swarm.read_again(ids)
+                swarm = self._observer.swarm.read_again(ids)
                 if swarm is not cycle.world.swarm:
                     cycle = self._decide_on(swarm, cycle, memory)
             elif (world := self._with_paths_read(cycle, memory, read_paths)) is not cycle.world:
@@ -143,24 +143,33 @@ class Planning:
             self._read_for_writes_at = self._clock.boot()
         return cycle
 
-    def _with_paths_read(self, cycle: Cycle, memory: Memory, read_paths: set[Source]) -> World:
+    def _with_paths_read(
+        self, cycle: PlannedCycle, memory: Memory, read_paths: set[Source]
+    ) -> World:
         """Read the paths that the due writes rest on, and add them to ``read_paths``.
 
         The latest poll may be minutes old. A version may be destroyed by now (I15), or another
         secret of its service may have changed with it.
         """
-        due, world = cycle.due, cycle.world
-        others = other_paths(due, Context(cycle.resolved.desired, world, memory, self._clock()))
+        due, world = cycle.due_plan, cycle.world
+        others = related_paths_to_read(
+            due, Context(cycle.resolved.desired, world, memory, self._clock())
+        )
         paths = (paths_to_confirm(due, world) | others.paths) - read_paths
-        paths |= self._watch.take_requested(world.swarm)  # the reads above may have found a request
+        # the reads above may have found a request
+        paths |= self._observer.take_newly_requested_sources(world.swarm)
         if not paths:
             return world
         read_paths |= paths
-        return self._watch.read_again(world, paths, delay=others.delay)
+        return self._observer.read_again(world, paths, delay=others.delay)
 
-    def remember(self, cycle: Cycle, memory: Memory, outcomes: Iterable[Outcome]) -> Memory:
+    def next_memory(
+        self, cycle: PlannedCycle, memory: Memory, outcomes: Iterable[Outcome]
+    ) -> Memory:
         """Return the memory for the next cycle."""
-        return self._planner.remember(cycle.resolved, memory, cycle.world, outcomes, self._clock())
+        return self._planner.next_memory(
+            cycle.resolved, memory, cycle.world, outcomes, self._clock()
+        )
 
     def _unconfirmed_ids(self, plan: Plan, read_ids: set[str] | None) -> set[str] | None:
         """Return the ids that must still be read for a plan; None if no read is needed.
@@ -169,13 +178,13 @@ class Planning:
             read_ids: The ids that this cycle has read for its writes; None if it made no such read.
         """
         chains = [chain for chain in plan.chains if needs_fresh_read(chain)]
-        if not chains or self._watch.swarm.is_whole:
+        if not chains or self._observer.swarm.is_whole:
             return None
-        ids = self._planner.basis_of(chains)
+        ids = self._planner.input_ids_of(chains)
         if read_ids is None:
             return ids  # even without any, the state config is read
         return (ids - read_ids) or None
 
-    def _decide_on(self, swarm: SwarmView, cycle: Cycle, memory: Memory) -> Cycle:
+    def _decide_on(self, swarm: SwarmView, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
         world = replace(cycle.world, swarm=swarm)
         return self.decide(resolve(self._configured, world), world, memory)

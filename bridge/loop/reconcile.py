@@ -10,24 +10,24 @@ from typing import TYPE_CHECKING
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
-from bridge.decide.credentials.outage import retired_by
+from bridge.decide.credentials.outage import ids_retired_by
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.cadence import SECOND_LOOK
-from bridge.decide.status.unchecked import to_be_checked, with_unchecked
+from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
+from bridge.decide.status.unchecked import generations_to_precheck, with_unchecked_reasons
 from bridge.errors import Cancelled, SwarmError
-from bridge.evidence.auditor import Auditor, Unwritten
+from bridge.evidence.auditor import Auditor, PendingEvidence
 from bridge.evidence.records import Author
-from bridge.leader.lease import holder_of
+from bridge.leader.lease import read_lease_holder
 from bridge.leader.standby import StandBy
-from bridge.loop.outage import Knowledge, OutageWatch
-from bridge.loop.planning import Cycle, Planning
-from bridge.loop.vault_requests import VaultRequests
-from bridge.loop.watch import Watch
+from bridge.loop.outage import LastSwarmRead, SwarmOutageMonitor
+from bridge.loop.planning import CyclePlanner, PlannedCycle
+from bridge.loop.vault_requests import VaultRequestHandler
+from bridge.loop.watch import Observer
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
-from bridge.model.cycle.plan import Plan, is_written
+from bridge.model.cycle.plan import Plan, has_writes_besides_renewals
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
@@ -36,13 +36,13 @@ from bridge.model.versions.source import Source
 from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.own_writes import InvalidatingSwarm
 from bridge.observe.vault.requests import read_versions
-from bridge.operate.fresh_read import answer_commands
+from bridge.operate.fresh_read import serve_pending_reads
 from bridge.report.log.actions import ActionLog
-from bridge.report.log.changes import Lifecycle, StateLog
+from bridge.report.log.changes import LifecycleLog, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
-from bridge.servers.label_writes import amend_state, write_refusals
+from bridge.servers.label_writes import update_existing_state, write_refusals
 from bridge.servers.vault.background import BackgroundWrites
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class CycleResult:
     """The observation, plan and outcomes of one cycle.
 
     Attributes:
@@ -88,8 +88,8 @@ class Reconciler:
         wiring: Wiring,
         clock: Clock,
         log: Log,
-        unwritten: Unwritten | None = None,
-        knowledge: Knowledge | None = None,
+        unwritten: PendingEvidence | None = None,
+        knowledge: LastSwarmRead | None = None,
     ) -> None:
         self._desired = configuration.desired
         self._wiring = wiring
@@ -101,31 +101,33 @@ class Reconciler:
         self._auditor = Auditor(
             audit,
             Author(self._desired.instance, this_host()),
-            write_head=self._write_head,
+            write_head=self._write_evidence_head,
             signer=wiring.vault.transit if audit and audit.transit else None,
             log=log,
             clock=clock,
             unwritten=unwritten,
         )
-        self._watch = Watch(configuration, wiring, clock)
-        self._planning = Planning(self._desired, self._watch, clock)
-        self._requests = VaultRequests(configuration, wiring, clock, log)
-        self._stand_by = StandBy(wiring.vault, wiring.swarm)
-        self.outages = OutageWatch(
-            self._desired, knowledge or Knowledge(), wiring.silent_since, clock, log
+        self._observer = Observer(configuration, wiring, clock)
+        self._planning = CyclePlanner(self._desired, self._observer, clock)
+        self._requests = VaultRequestHandler(configuration, wiring, clock, log)
+        self._standby_check = StandBy(wiring.vault, wiring.swarm)
+        self.outages = SwarmOutageMonitor(
+            self._desired, knowledge or LastSwarmRead(), wiring.silent_since, clock, log
         )
         self._memory = Memory()
         self._reviewed: PlanFile | None = None
         self._decide_by: float | None = None
         self._started_services: set[str] = set()
-        self._writes = BackgroundWrites(wiring.vault, wiring.work, wiring.lease.is_ours)
+        self._writes = BackgroundWrites(
+            wiring.vault, wiring.cycle_cancellation, wiring.lease.is_ours
+        )
         self._applier = Applier(
             wiring.vault,
-            InvalidatingSwarm(wiring.swarm, self._watch.swarm.cache),
+            InvalidatingSwarm(wiring.swarm, self._observer.swarm.cache),
             instance=self._desired.instance,
-            look=self._watch.swarm.share_full_read,
+            look=self._observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.fence,
-            whole=wiring.cancellation.whole,
+            whole=wiring.cancellation.with_grace_period,
             tell=self._record_outcome,
             clock=clock.boot,
             writes=self._writes,
@@ -133,14 +135,18 @@ class Reconciler:
         )
 
     @property
-    def follower(self) -> SwarmCache:
+    def swarm_cache(self) -> SwarmCache:
         """The cache that receives the swarm's events, which allow the next read to be partial."""
-        return self._watch.swarm.cache
+        return self._observer.swarm.cache
+
+    follower = swarm_cache  # released name
 
     @property
-    def vault_due(self) -> float:
+    def next_vault_read_at(self) -> float:
         """The time at which a cycle must read Vault again, in seconds since the epoch."""
-        return self._watch.due
+        return self._observer.next_read_at
+
+    vault_due = next_vault_read_at  # released name
 
     @contextmanager
     def watching(self, wake: Callable[[], object]) -> Iterator[None]:
@@ -149,14 +155,18 @@ class Reconciler:
         Args:
             wake: Wakes the loop when there is a change.
         """
-        with self._watch.watching(wake), self._writes.enabled(wake), self._requests.watching(wake):
+        with (
+            self._observer.watching(wake),
+            self._writes.enabled(wake),
+            self._requests.watching(wake),
+        ):
             yield
 
     def wait_for_vault(self, seconds: float) -> None:
         """Wait until every path was read once, for at most ``seconds``."""
-        self._watch.wait_for_vault(seconds)
+        self._observer.wait_for_vault(seconds)
 
-    def told(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
+    def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state for a local command; safe in any thread.
 
         Returns None while this bridge does not watch Vault.
@@ -165,7 +175,9 @@ class Reconciler:
             timeout: Timeout in seconds for Vault's answers.
             refresh: Sources that must be read again.
         """
-        return self._watch.told(timeout, refresh)
+        return self._observer.vault_snapshot(timeout, refresh)
+
+    told = vault_snapshot  # released name
 
     @property
     def memory(self) -> Memory:
@@ -184,16 +196,16 @@ class Reconciler:
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        self._watch.pause()
+        self._observer.pause()
         self._requests.pause()
-        if self.outages.needs_reads or self._wiring.swarm.silent_since is not None:
+        if self.outages.standby_needs_reads or self._wiring.swarm.silent_since is not None:
             self._distrust_cache_if_unanswered()
-            self.outages.record_read(LastRead(swarm=self._watch.swarm.look()))
+            self.outages.record_read(LastRead(swarm=self._observer.swarm.read_changes()))
         else:
             self.outages.record_success()
-        return self._stand_by.look()
+        return self._standby_check.keep_ready()
 
-    def lead(self) -> bool:
+    def try_to_lead(self) -> bool:
         """Take or keep the leader's lease if possible; return whether this bridge leads.
 
         Logs each change of leader. A bridge that becomes the leader drops its memory and caches,
@@ -202,18 +214,20 @@ class Reconciler:
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        self._wiring.lease.watch_period = self._watch.period
+        self._wiring.lease.watch_period = self._observer.poll_period
         before = self._wiring.lead.leads, self._wiring.lead.leader
-        leads = self._wiring.lead.take()
+        leads = self._wiring.lead.take_or_keep()
         if (leads, self._wiring.lead.leader) != before:
-            Lifecycle(self._log).tell_lead(self._wiring.lead.leader, leads=leads)
-        if self._wiring.lead.begun:
+            LifecycleLog(self._log).log_leadership(self._wiring.lead.leader, leads=leads)
+        if self._wiring.lead.just_took_over:
             self._memory = Memory(values=self._applier.values.names)
-            self._watch.forget()
-            self._planning.forget()
-            self._auditor.forget()
-            self._writes.forget()
+            self._observer.clear_cache()
+            self._planning.clear_cache()
+            self._auditor.reset_to_swarm_head()
+            self._writes.drop_results()
         return leads
+
+    lead = try_to_lead  # released name
 
     def plan(self, pause: Callable[[float], object]) -> tuple[World, Plan]:
         """Return the observed world and the plan of one cycle, without applying it.
@@ -222,46 +236,50 @@ class Reconciler:
             pause: Sleeps for the given seconds before a confirming read, which is needed if
                 something seems to be missing or the first read was inconsistent.
         """
-        self._follow_the_clock()
+        self._adjust_for_clock_jump()
         cycle = self._plan_from_full_read()
-        if cycle.plan.doubtful or cycle.world.swarm.torn:
-            self._remember(cycle, ())
-            pause(SECOND_LOOK)
+        if cycle.plan.doubtful or cycle.world.swarm.is_inconsistent:
+            self._update_memory(cycle, ())
+            pause(CONFIRMATION_DELAY)
             cycle = self._plan_from_full_read()
         return cycle.world, cycle.plan
 
-    def _plan_from_full_read(self) -> Cycle:
-        world, resolved = self._watch.look(vault=True)
-        self._planning.forget()
-        if self._leader_keeps_values():
+    def _plan_from_full_read(self) -> PlannedCycle:
+        world, resolved = self._observer.observe(vault=True)
+        self._planning.clear_cache()
+        if self._other_leader_has_alias_values():
             # Otherwise a command would forecast a new credential for each value that it lacks.
-            values = frozenset(version.docker_name for version in world.swarm.mirrors)
+            values = frozenset(version.docker_name for version in world.swarm.versions)
             self._memory = replace(self._memory, values=values)
         return self._planning.decide(resolved, world, self._memory)
 
-    def _leader_keeps_values(self) -> bool:
+    def _other_leader_has_alias_values(self) -> bool:
         """Return whether another bridge leads, and has the values for aliases in its memory."""
         are_needed = any(s.aliases and s.source.is_issued_once for s in self._desired.secrets)
         if not are_needed or self._wiring.lead.leads:
             return False
-        holder = holder_of(self._wiring.swarm, self._desired.instance)
+        holder = read_lease_holder(self._wiring.swarm, self._desired.instance)
         return holder is not None and holder.leads(self._clock())
 
-    def foresee(self, world: World, plan: Plan) -> Forecast:
+    def forecast(self, world: World, plan: Plan) -> Forecast:
         """Return all changes that follow from a plan, including those after the next cycle."""
-        from bridge.decide.preview.forecast import foresee  # noqa: PLC0415 - only for plans
+        from bridge.decide.preview.forecast import forecast_changes  # noqa: PLC0415 - only for plans
 
-        return foresee(self._desired, world, plan, self._memory, self._clock())
+        return forecast_changes(self._desired, world, plan, self._memory, self._clock())
 
-    def keep_to(self, reviewed: PlanFile) -> None:
+    foresee = forecast  # released name
+
+    def restrict_to_reviewed(self, reviewed: PlanFile) -> None:
         """Restrict all further changes to those in a reviewed plan."""
         self._reviewed, self._started_services = reviewed, set()
+
+    keep_to = restrict_to_reviewed  # released name
 
     def defer_next_decision(self, timeout: float) -> None:
         """Let the next cycle of an idle leader wait for unread paths, for at most ``timeout``."""
         self._decide_by = self._clock.boot() + timeout
 
-    def step(self, *, vault: bool = False) -> Step:
+    def step(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle; if another bridge leads, observe and decide without applying.
 
         Args:
@@ -270,31 +288,34 @@ class Reconciler:
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        leads = self.lead()
-        self._follow_the_clock()
+        leads = self.try_to_lead()
+        self._adjust_for_clock_jump()
         self._distrust_cache_if_unanswered()
-        world, resolved = self._watch.look(vault=vault)
+        world, resolved = self._observer.observe(vault=vault)
         decide_by, self._decide_by = self._decide_by, None
         if leads and decide_by is not None:
-            timeout = min(decide_by - self._clock.boot(), self._wiring.lease.pause)
-            world, resolved = self._watch.after_first_read(world, timeout) or (world, resolved)
+            timeout = min(decide_by - self._clock.boot(), self._wiring.lease.seconds_until_due)
+            world, resolved = self._observer.observe_after_first_read(world, timeout) or (
+                world,
+                resolved,
+            )
         cycle = self._planning.decide(resolved, world, self._memory)
         if leads:
-            return self._act(cycle, vault=vault)
-        return self._only_report(cycle)
+            return self._finish_as_leader(cycle, vault=vault)
+        return self._finish_as_standby(cycle)
 
-    def _only_report(self, cycle: Cycle) -> Step:
+    def _finish_as_standby(self, cycle: PlannedCycle) -> CycleResult:
         """Finish a cycle in which another bridge leads."""
-        cycle = self._only_reviewed(cycle)
-        self._follow_up(cycle, leads=False)
-        self._state_log.tell(cycle.plan)
-        self._remember(cycle, ())
-        return Step(cycle.world, cycle.plan, (), self._wiring.lead.leader)
+        cycle = self._with_reviewed_changes_only(cycle)
+        self._schedule_reads_and_save_view(cycle, leads=False)
+        self._state_log.log_changes(cycle.plan)
+        self._update_memory(cycle, ())
+        return CycleResult(cycle.world, cycle.plan, (), self._wiring.lead.leader)
 
-    def _act(self, cycle: Cycle, *, vault: bool) -> Step:
+    def _finish_as_leader(self, cycle: PlannedCycle, *, vault: bool) -> CycleResult:
         """Finish a cycle in which this bridge leads."""
         read = partial(read_versions, self._wiring.vault)
-        answer_commands(
+        serve_pending_reads(
             self._wiring.swarm,
             cycle.resolved.desired,
             cycle.world,
@@ -304,51 +325,55 @@ class Reconciler:
         )
 
         # A request in Vault may forbid what is planned, as a pause does, so it is answered first.
-        if self._answer_requests(cycle.world, fresh=vault or is_written(cycle.due)):
-            cycle = self._planning.after_full_read(cycle, self._memory)
+        if self._answer_requests(
+            cycle.world, fresh=vault or has_writes_besides_renewals(cycle.due_plan)
+        ):
+            cycle = self._planning.decide_after_full_read(cycle, self._memory)
 
         # Events can be lost and polls can be old, so read again what each write rests on.
-        cycle = self._planning.confirmed(cycle, self._memory)
-        cycle = self._only_reviewed(cycle)
-        self._follow_up(cycle, leads=True)
+        cycle = self._planning.confirm_before_writes(cycle, self._memory)
+        cycle = self._with_reviewed_changes_only(cycle)
+        self._schedule_reads_and_save_view(cycle, leads=True)
 
         # Publish the problems and begin the evidence. Without evidence, a plan may be held.
         world = cycle.world
-        checkable = to_be_checked(cycle.resolved.desired, world.swarm)
-        plan = with_unchecked(cycle.plan, self._wiring.rechecks.unchecked(checkable))
+        checkable = generations_to_precheck(cycle.resolved.desired, world.swarm)
+        plan = with_unchecked_reasons(cycle.plan, self._wiring.rechecks.unchecked(checkable))
         self._write_problems(plan, world)
-        plan = self._auditor.begin(world, plan)
-        self._state_log.tell(plan)
+        plan = self._auditor.begin_cycle(world, plan)
+        self._state_log.log_changes(plan)
 
         # Carry out the plan. Even if that fails, the cycle is remembered and its evidence closed.
         outcomes: tuple[Outcome, ...] = ()
         try:
-            self._action_log.follow(world.swarm)
-            due = replace(cycle, plan=plan).due
-            self._applier.keep_copies(world.swarm, self._must_not_act)
+            self._action_log.set_view(world.swarm)
+            due = replace(cycle, plan=plan).due_plan
+            self._applier.update_label_copies(world.swarm, self._must_not_act)
             outcomes = self._applier.apply(due, self._must_not_act)
-            self._watch.forget_what_changed(outcomes)
-            self._copy_new_records(outcomes)
+            self._observer.invalidate_changed(outcomes)
+            self._back_up_new_labels(outcomes)
         finally:
-            self._remember(cycle, outcomes)
-            self._auditor.end()
+            self._update_memory(cycle, outcomes)
+            self._auditor.finish_cycle()
         if self._reviewed:
             self._started_services.update(_updated_services(outcomes))
-        return Step(world, plan, outcomes)
+        return CycleResult(world, plan, outcomes)
 
-    def _copy_new_records(self, outcomes: Iterable[Outcome]) -> None:
+    def _back_up_new_labels(self, outcomes: Iterable[Outcome]) -> None:
         """Copy the labels of a new lease or quarantine now: the next cycle may be long in coming.
 
         No spec may name that version, and nothing else could restore them after a clean-up.
         """
-        if any(map(_is_irreplaceable, outcomes)) and not self._must_not_act():
+        if any(map(_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
-                self._applier.keep_copies(self._watch.swarm.look(), self._must_not_act)
+                self._applier.update_label_copies(
+                    self._observer.swarm.read_changes(), self._must_not_act
+                )
 
-    def _follow_up(self, cycle: Cycle, *, leads: bool) -> None:
+    def _schedule_reads_and_save_view(self, cycle: PlannedCycle, *, leads: bool) -> None:
         """Schedule the reads that a plan needs, and keep what an outage of the swarm would need."""
-        self._watch.heed(cycle.plan, leads=leads)
-        world, retired = cycle.world, retired_by(cycle.due)
+        self._observer.schedule_reads(cycle.plan, leads=leads)
+        world, retired = cycle.world, ids_retired_by(cycle.due_plan)
         self.outages.record_read(
             LastRead(swarm=world.swarm, retired=retired, generations=world.vault.generations)
         )
@@ -359,7 +384,7 @@ class Reconciler:
         A partial read may send no request at all, and would then hide the outage.
         """
         if self._wiring.swarm.silent_since is not None:
-            self.follower.forget()
+            self.swarm_cache.invalidate_all()
 
     def _answer_requests(self, world: World, *, fresh: bool) -> bool:
         if self._reviewed:
@@ -367,48 +392,50 @@ class Reconciler:
 
         def read_swarm() -> SwarmView:
             # The evidence sees each request's labels, even if the next request removes them.
-            view = self._watch.swarm.look_at_all()
+            view = self._observer.swarm.read_all()
             self._auditor.observe(replace(world, swarm=view))
             return view
 
         return self._requests.answer(world.swarm, read_swarm, fresh=fresh)
 
-    def _write_head(self, labels: dict[str, str]) -> None:
+    def _write_evidence_head(self, labels: dict[str, str]) -> None:
         """Write the head of the evidence chain, even after a stop request.
 
         Otherwise the next bridge would not know the last records.
         """
         with self._wiring.cancellation.grace():
-            amend_state(self._wiring.swarm, self._desired.instance, labels, {})
+            update_existing_state(self._wiring.swarm, self._desired.instance, labels, {})
 
     def _must_not_act(self) -> bool:
-        return self._auditor.stops or self._wiring.must_not_act()
+        return self._auditor.must_stop_cycle or self._wiring.must_not_act()
 
     def _record_outcome(self, outcome: Outcome) -> None:
         self.outages.record_outcome(outcome)
-        self._action_log.tell(outcome)
-        self._state_log.know(outcome)
-        self._auditor.tell(outcome)
+        self._action_log.log_action(outcome)
+        self._state_log.mark_as_logged(outcome)
+        self._auditor.record_outcome(outcome)
 
-    def _only_reviewed(self, cycle: Cycle) -> Cycle:
+    def _with_reviewed_changes_only(self, cycle: PlannedCycle) -> PlannedCycle:
         """Return the cycle with the part of its plan that was reviewed, if a review applies."""
         reviewed, world, plan = self._reviewed, cycle.world, cycle.plan
         if reviewed is None:
             return cycle
         from bridge.decide.preview import only_planned  # noqa: PLC0415 - only for plans
 
-        reviewed_world = only_planned.as_reviewed(world, plan, reviewed)
+        reviewed_world = only_planned.without_unreviewed_versions(world, plan, reviewed)
         if reviewed_world is not world:
             plan = decide(self._desired, reviewed_world, self._memory, self._clock())
-        plan = only_planned.only_planned(plan, world.swarm, reviewed, self._started_services)
+        plan = only_planned.only_reviewed_changes(
+            plan, world.swarm, reviewed, self._started_services
+        )
         return replace(cycle, plan=plan)
 
-    def _remember(self, cycle: Cycle, outcomes: tuple[Outcome, ...]) -> None:
-        memory = self._planning.remember(cycle, self._memory, outcomes)
+    def _update_memory(self, cycle: PlannedCycle, outcomes: tuple[Outcome, ...]) -> None:
+        memory = self._planning.next_memory(cycle, self._memory, outcomes)
         swarm, values = cycle.world.swarm, self._applier.values
-        if values.names and not swarm.blind:
-            valid = (v for v in swarm.mirrors if v.leased and not v.leased.over)
-            values.forget_ended({version.docker_name for version in valid})
+        if values.names and not swarm.has_unparsed_objects:
+            valid = (v for v in swarm.versions if v.leased and not v.leased.is_retiring_or_invalid)
+            values.forget_invalid({version.docker_name for version in valid})
         self._memory = replace(memory, values=values.names)
 
     def _write_problems(self, plan: Plan, world: World) -> None:
@@ -421,25 +448,25 @@ class Reconciler:
         stored_refusals, instance = world.swarm.refusals, self._desired.instance
         unchecked = {c.name: c.unchecked for c in plan.conditions if c.unchecked}
         with suppress(SwarmError):
-            self._wiring.lease.report(plan.seen, unchecked)
+            self._wiring.lease.store_vault_errors(plan.seen, unchecked)
             if world.swarm.has_state:
                 write_refusals(self._wiring.swarm, instance, stored_refusals, plan.refusals)
 
-    def _follow_the_clock(self) -> None:
+    def _adjust_for_clock_jump(self) -> None:
         """Shift all remembered times if the wall clock was set."""
-        shift = self._clock.follow()
+        shift = self._clock.resynchronize()
         if not shift:
             return
         self._log.warning(Event.CLOCK_SET, seconds=round(shift, 1))
-        self._memory = self._memory.moved(shift)
-        self._watch.move(shift)
-        self._planning.forget()
+        self._memory = self._memory.shifted(shift)
+        self._observer.shift_times(shift)
+        self._planning.clear_cache()
 
 
-def _is_irreplaceable(outcome: Outcome) -> bool:
+def _stored_lease_or_quarantine(outcome: Outcome) -> bool:
     """Return whether an action has recorded a generation or a quarantine."""
     action = outcome.action
-    quarantines = isinstance(action, Annotate) and action.quarantines > 0
+    quarantines = isinstance(action, Annotate) and action.quarantine_count > 0
     return outcome.result == Result.DONE and (quarantines or isinstance(action, MintGeneration))
 
 
@@ -449,3 +476,7 @@ def _updated_services(outcomes: Iterable[Outcome]) -> Iterator[str]:
         was_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
         if was_sent and isinstance(outcome.action, RollService):
             yield outcome.action.service_id
+
+
+# Former names, which are released.
+Step = CycleResult

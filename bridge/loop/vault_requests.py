@@ -17,36 +17,46 @@ from dataclasses import replace
 from functools import partial
 
 from bridge.config import Configuration
-from bridge.decide.commands.vault_requests import THROUGH_VAULT, BadRequest, dropped, unanswered
+from bridge.decide.commands.vault_requests import (
+    VAULT_OPERATOR_PREFIX,
+    BadRequest,
+    dropped_versions,
+    unanswered_versions,
+)
 from bridge.errors import VaultError, VaultRefused
 from bridge.loop.wiring import Wiring
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
-from bridge.model.stored.vault_requests import VAULT_REQUESTS, Answer, RequestLog, RequestResult
+from bridge.model.stored.vault_requests import (
+    VAULT_REQUESTS,
+    RequestAnswer,
+    RequestLog,
+    RequestResult,
+)
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant, timestamp
+from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.observe.vault.requests import RequestWatcher, read_versions
-from bridge.operate.from_vault import LabelChanges, Origin, VaultOperator
-from bridge.operate.requests import NoSuchSecret, ReasonTooLong, WishRefused
+from bridge.operate.from_vault import LabelChanges, RequestOrigin, VaultOperator
+from bridge.operate.requests import NoSuchSecret, ReasonTooLong, RequestRefused
 from bridge.runtime.logs import Log
 from bridge.servers.label_writes import write_state
 from bridge.sources.kv.source import KvPath
-from bridge.sources.pki.requests import vaults_time
+from bridge.sources.pki.requests import current_vault_time
 
-MAX_MESSAGE = 1500
-MAX_WRITER = 120
-MOST_WRITES = 25
+MAX_MESSAGE_LENGTH = 1500
+MAX_WRITER_LENGTH = 120
+MAX_ANSWERS_PER_CYCLE = 25
 """Answers in one cycle, so that a flood of requests delays no renewal."""
 
-_REFUSALS = (BadRequest, WishRefused, NoSuchSecret, ReasonTooLong)
+_REFUSALS = (BadRequest, RequestRefused, NoSuchSecret, ReasonTooLong)
 
-_Step = tuple[RequestLog, LabelChanges]
+_LogUpdate = tuple[RequestLog, LabelChanges]
 
 
-class VaultRequests:
+class VaultRequestHandler:
     """Follows the request path of one instance while this bridge leads.
 
     Args:
@@ -66,10 +76,12 @@ class VaultRequests:
         self._watcher: RequestWatcher | None = None
         vault = configuration.settings.vault
         if vault.requests:
-            place = vault.requests.path(self._desired.instance)
-            self._path = KvPath(vault.namespace, vault.requests.mount, place)
+            request_path = vault.requests.path(self._desired.instance)
+            self._path = KvPath(vault.namespace, vault.requests.mount, request_path)
             self._watcher = RequestWatcher(
-                self._path, self._vault, lambda: self._vault.beside(wiring.cancellation.in_place())
+                self._path,
+                self._vault,
+                lambda: self._vault.for_thread(wiring.cancellation.for_background_thread()),
             )
 
     @contextmanager
@@ -99,12 +111,12 @@ class VaultRequests:
         latest = self._watcher.latest(fresh=fresh) if self._watcher else None
         if not self._has_work(view.vault_requests, latest):
             return False
-        for _ in range(MOST_WRITES):
+        for _ in range(MAX_ANSWERS_PER_CYCLE):
             view = read_swarm()
             before = view.vault_requests
             if self._wiring.must_not_act() or not self._has_work(before, latest):
                 break
-            log, changes = self._next_step(view, latest)
+            log, changes = self._next_log_update(view, latest)
             if log == before or not self._write(before, log, changes):
                 break
         return True
@@ -113,52 +125,60 @@ class VaultRequests:
         if log.path != str(self._path or ""):
             return True
         if isinstance(latest, VaultRefused):
-            return log.problem != _problem(latest)
+            return log.problem != _problem_text(latest)
         if not isinstance(latest, KvDocument):
             return False  # the cycle reports an outage
-        return bool(log.problem or not log.after or unanswered(log, latest))
+        return bool(log.problem or not log.after or unanswered_versions(log, latest))
 
-    def _next_step(self, view: SwarmView, latest: KvDocument | VaultError | None) -> _Step:
+    def _next_log_update(
+        self, view: SwarmView, latest: KvDocument | VaultError | None
+    ) -> _LogUpdate:
         """Return the log after the next answer or change, and the labels that go with it."""
         log, path = view.vault_requests, self._path
         if path is None or log.path != str(path):
             return RequestLog(path=str(path or "")), LabelChanges()
         if not isinstance(latest, KvDocument):
-            return replace(log, problem=_problem(latest)), LabelChanges()
+            return replace(log, problem=_problem_text(latest)), LabelChanges()
         try:
             if not log.after:
                 return self._first_log(path), LabelChanges()
-            return self._after_next_version(path, latest, view)
+            return self._answer_next_version(path, latest, view)
         except VaultRefused as error:
-            return replace(log, problem=_problem(error)), LabelChanges()
+            return replace(log, problem=_problem_text(error)), LabelChanges()
         except VaultError:
             return log, LabelChanges()  # a later cycle reads it
 
     def _first_log(self, path: KvPath) -> RequestLog:
         """Return a log in which all that was written so far is behind the bridge."""
-        now = vaults_time(self._vault)
+        now = current_vault_time(self._vault)
         document = read_versions(self._vault, path)
         log = RequestLog(path=str(path), after=now)
         if not document.versions:
             return log
-        latest = max((version.created for version in document.versions.values()), key=instant)
-        log = replace(log, after=max(now, latest, key=instant))
+        latest = max(
+            (version.created for version in document.versions.values()), key=parse_nanoseconds
+        )
+        log = replace(log, after=max(now, latest, key=parse_nanoseconds))
         message = "It was written before the bridge began to read requests: write it again."
-        answer = self._answer(document, max(document.versions), RequestResult.SKIPPED, message)
-        return log.answered(answer, document.path_created)
+        answer = self._build_answer(
+            document, max(document.versions), RequestResult.SKIPPED, message
+        )
+        return log.with_answer(answer, document.path_created)
 
-    def _after_next_version(self, path: KvPath, document: KvDocument, view: SwarmView) -> _Step:
+    def _answer_next_version(
+        self, path: KvPath, document: KvDocument, view: SwarmView
+    ) -> _LogUpdate:
         log, changes = view.vault_requests, LabelChanges()
-        numbers = unanswered(log, document)
+        numbers = unanswered_versions(log, document)
         if not numbers:
             return replace(log, problem=""), changes
-        answer: Answer | None
-        if lost := dropped(log, document):
+        answer: RequestAnswer | None
+        if lost := dropped_versions(log, document):
             message = (
                 f"Vault dropped {len(lost)} of the versions up to this one before the bridge read"
                 " them (`max_versions`): write them again."
             )
-            answer = Answer(
+            answer = RequestAnswer(
                 version=lost[-1],
                 created="",
                 result=RequestResult.SKIPPED,
@@ -167,13 +187,13 @@ class VaultRequests:
             )
         else:
             answer, changes = self._answer_version(path, document, numbers[0], view)
-        return log.answered(answer, document.path_created) if answer else log, changes
+        return log.with_answer(answer, document.path_created) if answer else log, changes
 
     def _answer_version(
         self, path: KvPath, document: KvDocument, number: int, view: SwarmView
-    ) -> tuple[Answer | None, LabelChanges]:
+    ) -> tuple[RequestAnswer | None, LabelChanges]:
         """Read one version and carry it out. Raises ``VaultError``."""
-        answer = partial(self._answer, document, number)
+        answer = partial(self._build_answer, document, number)
         created = document.versions[number].created
         try:
             version = self._vault.kv.read_version(path, number)
@@ -185,16 +205,16 @@ class VaultRequests:
         if version["metadata"].get("created_time") != created:
             return None, LabelChanges()  # the number was used again since the metadata was read
 
-        writer = _writer(document, number)
-        origin = Origin(
-            by=f"{THROUGH_VAULT}{path} v{number}" + (f" ({writer})" if writer else ""),
+        writer = _writer_name(document, number)
+        origin = RequestOrigin(
+            by=f"{VAULT_OPERATOR_PREFIX}{path} v{number}" + (f" ({writer})" if writer else ""),
             written=created,
             read_versions=partial(read_versions, self._vault),
         )
         operator = VaultOperator(self._wiring.swarm, self._desired, view, origin, self._clock)
         text = ""
         try:
-            request = operator.understand(version["data"])
+            request = operator.parse_request(version["data"])
             text = request.text
             reply = operator.carry_out(request)
         except (*_REFUSALS, VaultError) as error:
@@ -202,16 +222,16 @@ class VaultRequests:
             return answer(RequestResult.REFUSED, str(error), text), LabelChanges()
         return answer(RequestResult.DONE, reply, text), operator.changes
 
-    def _answer(
+    def _build_answer(
         self, document: KvDocument, number: int, result: str, message: str, request: str = ""
-    ) -> Answer:
-        return Answer(
+    ) -> RequestAnswer:
+        return RequestAnswer(
             version=number,
             created=document.versions[number].created,
             result=result,
-            message=shortened(" ".join(message.splitlines()), MAX_MESSAGE),
+            message=shortened(" ".join(message.splitlines()), MAX_MESSAGE_LENGTH),
             request=request,
-            by=_writer(document, number),
+            by=_writer_name(document, number),
             at=timestamp(self._clock()),
         )
 
@@ -243,9 +263,13 @@ class VaultRequests:
                 self._log.warning(Event.REQUEST_REFUSED, message=message)
 
 
-def _problem(error: VaultError | None) -> str:
-    return shortened(str(error), MAX_MESSAGE)
+def _problem_text(error: VaultError | None) -> str:
+    return shortened(str(error), MAX_MESSAGE_LENGTH)
 
 
-def _writer(document: KvDocument, number: int) -> str:
-    return shortened(writer_of(dict(document.versions[number].created_by)), MAX_WRITER)
+def _writer_name(document: KvDocument, number: int) -> str:
+    return shortened(writer_of(dict(document.versions[number].created_by)), MAX_WRITER_LENGTH)
+
+
+# Former names, which are released.
+VaultRequests = VaultRequestHandler

@@ -11,38 +11,43 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from bridge.config import Configuration
-from bridge.decide.commands.requested import path_of
+from bridge.decide.commands.requested_version import rotation_path_of
 from bridge.decide.credentials.lifetimes import former_roles
-from bridge.decide.inputs.resolve import Asked, resolve
-from bridge.decide.next_cycle.cadence import SECOND_LOOK
-from bridge.decide.next_cycle.first_read import first_read_pause
+from bridge.decide.inputs.resolve import Resolved, resolve
+from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
+from bridge.decide.next_cycle.first_read import first_read_timeout
 from bridge.loop.wiring import Wiring
-from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.cycle.actions import (
+    CredentialStep,
+    MintGeneration,
+    TendGeneration,
+    affected_names,
+)
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
 from bridge.model.stored.leased import GenerationView
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.source import Source
-from bridge.observe.swarm.watcher import SwarmWatch
-from bridge.observe.vault.leases import REQUESTS, Lookups
-from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUPS
+from bridge.observe.swarm.watcher import SwarmWatcher
+from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP, LeaseLookups
+from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUP_SHARE_OF_RPS
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.observe.verifier import Verifier
 from bridge.runtime.clock import Clock
 
-__all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Watch"]
+__all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Observer", "Watch"]
 
-CONFIRM = 2.0
+CONFIRM_TIMEOUT = 2.0
 """Most seconds that an update waits for Vault to confirm that its version still exists."""
 
-LONGEST_CONFIRM = 8.0
+MAX_CONFIRM_TIMEOUT = 8.0
 """The limit of that wait if ``max_rps`` lengthens it, for a service with hundreds of paths."""
 
 
-class Watch:
+class Observer:
     """One bridge's observer of both servers.
 
     Looking up many leases is slow, so the leader's lease is renewed in between. The look-ups stop
@@ -59,15 +64,15 @@ class Watch:
         settings = configuration.settings
         self._configured = self._desired = configuration.desired
         self._vault = wiring.vault
-        self.swarm = SwarmWatch(
+        self.swarm = SwarmWatcher(
             wiring.swarm, self._desired.instance, clock, rollout=self._desired.rollout
         )
-        self._stopping = lambda: wiring.cancellation.asked
+        self._stopping = lambda: wiring.cancellation.is_stop_requested
         self._clock = clock
-        self._keep_lead = wiring.lead.keep
+        self._keep_leadership = wiring.lead.renew_if_due
         self._watcher = VaultWatcher(
             self._vault,
-            lambda: self._vault.beside(wiring.cancellation.in_place()),
+            lambda: self._vault.for_thread(wiring.cancellation.for_background_thread()),
             self._desired,
             settings,
             clock,
@@ -77,7 +82,7 @@ class Watch:
         self._former_roles: tuple[Source, ...] = ()
         self._verifier = Verifier()
         self._rechecks = wiring.rechecks
-        self._lookups = Lookups(self._vault, self._desired.instance)
+        self._lookups = LeaseLookups(self._vault, self._desired.instance)
         self._max_rps = settings.vault.max_rps
         self._lookups_due = 0.0
         self._generations: Mapping[str, GenerationView] = {}
@@ -102,16 +107,18 @@ class Watch:
         self._watcher.wait_for_all(seconds, self._stopping)
 
     def pause(self) -> None:
-        """Stop polling Vault and verifying services until ``look``: another bridge leads."""
+        """Stop polling Vault and verifying services until ``observe``: another bridge leads."""
         self._watcher.pause()
-        self._verifier.want(())
+        self._verifier.set_requested(())
 
     @property
-    def period(self) -> float:
+    def poll_period(self) -> float:
         """Seconds between two requests for one path, as far as ``max_rps`` allows."""
         return self._watcher.period
 
-    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    period = poll_period  # released name
+
+    def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state for a local command; safe in any thread.
 
         Returns None while this bridge does not watch Vault. Leases are as of the latest cycle.
@@ -120,22 +127,26 @@ class Watch:
             patience: Timeout in seconds for Vault's answers.
             again: Sources that must be read again.
         """
-        view = self._watcher.told(patience, again)
+        view = self._watcher.vault_snapshot(patience, again)
         return replace(view, generations=self._generations) if view else None
 
+    told = vault_snapshot  # released name
+
     @property
-    def due(self) -> float:
+    def next_read_at(self) -> float:
         """The time of the next read that no event would prompt, in seconds since the epoch."""
-        vault_due = self._watcher.due
+        vault_due = self._watcher.next_due_at
         leases_due = self._lookups_due if self._lookups.views else float("inf")
-        tasks_due = self.swarm.cache.due + self._clock.ahead
+        tasks_due = self.swarm.cache.next_poll_at + self._clock.boot_offset
         return min(
             leases_due,
             tasks_due,
-            float("inf") if vault_due is None else vault_due + self._clock.ahead,
+            float("inf") if vault_due is None else vault_due + self._clock.boot_offset,
         )
 
-    def look(self, *, vault: bool = False) -> tuple[World, Asked]:
+    due = next_read_at  # released name
+
+    def observe(self, *, vault: bool = False) -> tuple[World, Resolved]:
         """Observe both servers; return the world, and the configuration resolved against it.
 
         Args:
@@ -144,52 +155,58 @@ class Watch:
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        self._vault.keep()
+        self._vault.renew_token_if_due()
         if vault:
             self._watcher.forget_all()
             self._lookups_due = 0.0
-        self._watcher.go_on(self._stopping)
+        self._watcher.resume(self._stopping)
         view = self._watcher.view()
         triggered = view.triggered
         answers_trigger = triggered != self._view.triggered
-        swarm = self.swarm.look_at_all() if answers_trigger else self.swarm.look()
-        requested = self.take_requested(swarm)
-        if outdated := [s for s in requested if not vault or view.at(s) == NOT_YET]:
-            self._watcher.read_again(outdated, CONFIRM)
+        swarm = self.swarm.read_all() if answers_trigger else self.swarm.read_changes()
+        requested = self.take_newly_requested_sources(swarm)
+        if outdated := [s for s in requested if not vault or view.result_for(s) == NOT_READ_YET]:
+            self._watcher.read_again(outdated, CONFIRM_TIMEOUT)
             view = self._watcher.view()
-        view, resolved = self._follow_sources(World(view, swarm))
+        view, resolved = self._update_watched_sources(World(view, swarm))
         now = self._clock()
         if answers_trigger:
             sources = self._watcher.take_triggered()
-            self._lookups.forget(v.id for v in swarm.mirrors if v.identity.source in sources)
-        if self._watcher.take_lookups_asked() or now >= self._lookups_due:
-            pause = self._watcher.lookup_period(REQUESTS * len(self._generations))
-            self._lookups.age(self._max_rps * pause * LOOKUPS)
+            self._lookups.forget(v.id for v in swarm.versions if v.identity.source in sources)
+        if self._watcher.take_lookups_requested() or now >= self._lookups_due:
+            pause = self._watcher.lookup_period(REQUESTS_PER_LOOKUP * len(self._generations))
+            self._lookups.drop_stale_answers(self._max_rps * pause * LOOKUP_SHARE_OF_RPS)
             self._lookups_due = now + pause
-        self._lookups.look(swarm, view, self._clock, self._keep_lead)
-        urgent_lookup_at = self._lookups.next_look(self._clock())
+        self._lookups.look_up_missing(swarm, view, self._clock, self._keep_leadership)
+        urgent_lookup_at = self._lookups.next_lookup_at(self._clock())
         if urgent_lookup_at is not None:
             self._lookups_due = min(self._lookups_due, urgent_lookup_at)
-            self._watcher.hurry(urgent_lookup_at - self._clock())
+            self._watcher.retry_within(urgent_lookup_at - self._clock())
         self._generations = self._lookups.views
         self._view = view = replace(view, generations=self._generations, triggered=triggered)
-        refused = self._rechecks.refusals(self._desired.secrets, swarm.mirrors)
-        return World(view, swarm, self._verifier.found(), refused_logins=refused), resolved
+        refused = self._rechecks.refusals(self._desired.secrets, swarm.versions)
+        return World(view, swarm, self._verifier.results(), refused_logins=refused), resolved
 
-    def after_first_read(self, world: World, timeout: float) -> tuple[World, Asked] | None:
+    look = observe  # released name
+
+    def observe_after_first_read(
+        self, world: World, timeout: float
+    ) -> tuple[World, Resolved] | None:
         """Wait for the unread paths, and observe again; None if ``world`` should be decided now.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        pause = min(first_read_pause(self._desired, world, self._max_rps), timeout)
-        if pause <= 0 or self.swarm.cache.has_moving_services:
+        pause = min(first_read_timeout(self._desired, world, self._max_rps), timeout)
+        if pause <= 0 or self.swarm.cache.has_services_to_poll:
             return None
         self.wait_for_vault(pause)
-        self.swarm.cache.forget()  # no event reports a task that has failed meanwhile
-        return self.look()
+        self.swarm.cache.invalidate_all()  # no event reports a task that has failed meanwhile
+        return self.observe()
 
-    def take_requested(self, swarm: SwarmView) -> set[Source]:
+    after_first_read = observe_after_first_read  # released name
+
+    def take_newly_requested_sources(self, swarm: SwarmView) -> set[Source]:
         """Return the paths and roles of the secrets that got a command since the previous call.
 
         A command often follows a write to Vault, which no poll has seen yet.
@@ -202,9 +219,11 @@ class Watch:
         sources = set()
         for secret in self._desired.secrets:
             if not names.isdisjoint(("", secret.name)):
-                sources |= {secret.source, path_of(secret) or secret.source}
-        self._watcher.hurry(0.0)  # Vault may have just been unsealed
+                sources |= {secret.source, rotation_path_of(secret) or secret.source}
+        self._watcher.retry_within(0.0)  # Vault may have just been unsealed
         return sources
+
+    take_requested = take_newly_requested_sources  # released name
 
     def read_again(self, world: World, sources: Collection[Source], *, delay: float = 0.0) -> World:
         """Reread some paths; return the updated world, or the identical object if none changed.
@@ -214,19 +233,19 @@ class Watch:
         Args:
             delay: As for ``VaultWatcher.read_again``.
         """
-        timeout = min(CONFIRM + len(sources) / self._max_rps, LONGEST_CONFIRM)
+        timeout = min(CONFIRM_TIMEOUT + len(sources) / self._max_rps, MAX_CONFIRM_TIMEOUT)
         self._watcher.read_again(sources, timeout, delay=delay)
         view = self._watcher.view()
         changed = {
-            source: view.at(source)
+            source: view.result_for(source)
             for source in sources
-            if view.at(source) != world.vault.at(source)
+            if view.result_for(source) != world.vault.result_for(source)
         }
         if not changed:
             return world
         return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
-    def _follow_sources(self, world: World) -> tuple[VaultView, Asked]:
+    def _update_watched_sources(self, world: World) -> tuple[VaultView, Resolved]:
         """Watch the tree paths and former roles that are needed now; return view and resolution.
 
         With background threads, answers for new paths arrive later and wake the loop.
@@ -236,17 +255,18 @@ class Watch:
         roles_changed = roles != self._former_roles
         self._former_roles = roles
         if self._configured.trees or roles_changed:
-            lacks_answers = self._watcher.follow(resolved.desired.sources + roles)
+            lacks_answers = self._watcher.set_sources(resolved.desired.sources + roles)
             if roles_changed:
-                self._watcher.read_again(roles, CONFIRM)  # an alarm is sent once, with their date
+                # an alarm is sent once, with their date
+                self._watcher.read_again(roles, CONFIRM_TIMEOUT)
             if lacks_answers or roles_changed:
-                self._watcher.go_on(self._stopping)
+                self._watcher.resume(self._stopping)
                 view = self._watcher.view()
                 resolved = resolve(self._configured, replace(world, vault=view))
         self._desired = resolved.desired
         return view.with_former_roles(roles), resolved
 
-    def heed(self, plan: Plan, *, leads: bool) -> None:
+    def schedule_reads(self, plan: Plan, *, leads: bool) -> None:
         """Schedule the reads and verifications that a plan needs.
 
         Doubtful secrets get a confirming read soon, paths of secrets in a rollout are read first,
@@ -257,42 +277,55 @@ class Watch:
             already_read = (
                 source
                 for source in self._sources_named(plan.doubtful)
-                if self._view.at(source) != NOT_YET
+                if self._view.result_for(source) != NOT_READ_YET
             )
-            self._watcher.want(already_read, SECOND_LOOK)
-            self._lookups_due = min(self._lookups_due, self._clock() + SECOND_LOOK)
+            self._watcher.read_within(already_read, CONFIRMATION_DELAY)
+            self._lookups_due = min(self._lookups_due, self._clock() + CONFIRMATION_DELAY)
         rolling = (
             condition.name for condition in plan.conditions if condition.state == State.ROLLING
         )
-        self._watcher.prefer(self._sources_named(rolling))
-        self._verifier.want(plan.verifications if leads else ())
+        self._watcher.prioritize(self._sources_named(rolling))
+        self._verifier.set_requested(plan.verifications if leads else ())
 
-    def forget(self) -> None:
+    heed = schedule_reads  # released name
+
+    def clear_cache(self) -> None:
         """Drop all cached state, so that the next observation reads both servers in full."""
         self._watcher.forget_all()
-        self.swarm.cache.forget()
+        self.swarm.cache.invalidate_all()
         self._lookups.forget()
 
-    def forget_what_changed(self, outcomes: Iterable[Outcome]) -> None:
+    forget = clear_cache  # released name
+
+    def invalidate_changed(self, outcomes: Iterable[Outcome]) -> None:
         """Drop the cached state that these outcomes have changed, so that it is read again."""
         for outcome in outcomes:
             if outcome.result == Result.MOVED and not is_renewal(outcome.action):
-                self.swarm.cache.forget()  # a change was missed, and there may be more
+                self.swarm.cache.invalidate_all()  # a change was missed, and there may be more
             match outcome.action:
-                case TendGeneration(step=Tend.ROTATE) | MintGeneration(rotate=True):
+                case TendGeneration(step=CredentialStep.ROTATE) | MintGeneration(rotate=True):
                     # A static role's path holds the time of its last rotation.
-                    self._watcher.forget(self._sources_named(concerns(outcome.action)[0]))
+                    self._watcher.forget(self._sources_named(affected_names(outcome.action)[0]))
                 case TendGeneration(secret_id=secret_id):
                     self._lookups.forget([secret_id])
                 case _:
                     pass
 
-    def move(self, by: float) -> None:
+    forget_what_changed = invalidate_changed  # released name
+
+    def shift_times(self, by: float) -> None:
         """Shift all stored times by ``by`` seconds after the wall clock was set."""
-        self.swarm.cache.forget()  # the cached view is dated by the old clock
-        self._lookups.move(by)
+        self.swarm.cache.invalidate_all()  # the cached view is dated by the old clock
+        self._lookups.shift_times(by)
         self._lookups_due += by
+
+    move = shift_times  # released name
 
     def _sources_named(self, names: Iterable[str]) -> list[Source]:
         wanted = set(names)
         return [source.source for source in self._desired.secrets if source.name in wanted]
+
+
+# Former names, which are released.
+LOOKUPS = LOOKUP_SHARE_OF_RPS
+Watch = Observer

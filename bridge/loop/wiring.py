@@ -6,15 +6,15 @@ from contextlib import suppress
 
 from bridge.config import Configuration
 from bridge.errors import Cancelled
-from bridge.leader.lease import Lead, Lease
-from bridge.model.cycle.leadership import TTL
+from bridge.leader.lease import LeaderLease, Leadership
+from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
-RELEASE = 2.0
+LEASE_RELEASE_TIMEOUT = 2.0
 """Timeout in seconds for releasing the leader's lease at shutdown."""
 
 
@@ -32,7 +32,7 @@ class Wiring:
 
     Attributes:
         cancellation: Cancels all waits for a server.
-        work: Cancels the waits of cycles, but not the lease's own requests.
+        cycle_cancellation: Cancels the waits of cycles, but not the lease's own requests.
     """
 
     def __init__(
@@ -40,7 +40,7 @@ class Wiring:
         configuration: Configuration,
         *,
         clock: Clock,
-        ttl: float = TTL,
+        ttl: float = LEADER_LEASE_TTL,
         vault: Vault | None = None,
         swarm: Swarm | None = None,
         rechecks: Rechecks | None = None,
@@ -48,23 +48,23 @@ class Wiring:
         self.rechecks = rechecks or Rechecks()
         settings, desired = configuration.settings, configuration.desired
         self.cancellation = Cancellation()
-        work = self.cancellation.also(lambda: not self.lead.keep())
-        self.work = work
+        work = self.cancellation.with_condition(lambda: not self.lead.renew_if_due())
+        self.cycle_cancellation = work
         self.vault = vault or Vault(settings.vault)
-        self.vault.heed(work)
+        self.vault.set_cancellation(work)
         self.vault.is_urgent = True  # no cycle waits behind polls, or behind writes of the status
         self._owns_vault = vault is None
         self.swarm = swarm or Swarm(settings.docker, work)
-        renewal = self.cancellation.also(lambda: self.lease.lapsed, hasty=True)
+        renewal = self.cancellation.with_condition(lambda: self.lease.lapsed, hasty=True)
         self._lease_connection = swarm or Swarm(settings.docker, renewal)
-        self.lease = Lease(
+        self.lease = LeaderLease(
             self._lease_connection,
             instance=desired.instance,
             configuration=desired.digest,
             ttl=ttl,
             clock=clock.boot,
         )
-        self.lead = Lead(self.lease, lambda: self.cancellation.asked)
+        self.lead = Leadership(self.lease, lambda: self.cancellation.is_stop_requested)
 
     def silent_since(self) -> float | None:
         """Return since when the engine owes either connection an answer; safe in any thread."""
@@ -73,15 +73,15 @@ class Wiring:
 
     def must_not_act(self) -> bool:
         """Return whether a stop was requested, or another bridge may lead."""
-        return self.cancellation.asked or not self.lead.keep()
+        return self.cancellation.is_stop_requested or not self.lead.renew_if_due()
 
     def close(self) -> None:
         """Release the leader's lease, and close the connections to both servers.
 
         If a write may still take effect, the lease is left to expire instead.
         """
-        if not self.cancellation.unfinished:
-            with suppress(Cancelled), self.cancellation.grace(RELEASE):
+        if not self.cancellation.has_abandoned_write:
+            with suppress(Cancelled), self.cancellation.grace(LEASE_RELEASE_TIMEOUT):
                 self.lease.release()
         if self._owns_vault:
             self.vault.close()

@@ -18,7 +18,7 @@ class State(StrEnum):
     DEGRADED = "Degraded"
 
 
-class Family(Enum):
+class ReasonFamily(Enum):
     """A group of reasons that several modules treat alike."""
 
     VAULT_AWAY = auto()  # all of Vault may be out: it is transient, or affects every path
@@ -53,7 +53,7 @@ class Alert(Enum):
     NO = auto()  # the hold is intended, or lasts until somebody else's update finishes
 
 
-class Expiry(Enum):
+class EffectOfExpiry(Enum):
     """The effect on a hold when the credential in use is about to expire."""
 
     STAYS = auto()  # it still keeps the replacement away, which raises an alarm
@@ -61,21 +61,21 @@ class Expiry(Enum):
     APART = auto()  # it never holds up a replacement
 
 
-_PROGRESS = Family.OTHER, Owner.NOBODY, Alert.YES, Expiry.STAYS
+_PROGRESS = ReasonFamily.OTHER, Owner.NOBODY, Alert.YES, EffectOfExpiry.STAYS
 """The traits of a reason for work that goes on by itself. Should it ever hold, that is a fault."""
 
 
 class Reason(StrEnum):
     """The reason for an action, a hold or a condition, with the traits that modules share."""
 
-    family: Family
+    family: ReasonFamily
     owner: Owner
     alert: Alert
-    expiry: Expiry
+    expiry: EffectOfExpiry
 
     def __new__(cls, value: str, *traits: Enum) -> Self:
         """Create a member. A missing or misplaced trait fails at import."""
-        if tuple(map(type, traits)) != (Family, Owner, Alert, Expiry):
+        if tuple(map(type, traits)) != (ReasonFamily, Owner, Alert, EffectOfExpiry):
             raise TypeError(f"{value} needs a Family, an Owner, an Alert and an Expiry")
         reason = str.__new__(cls, value)
         reason._value_ = value
@@ -90,57 +90,165 @@ class Reason(StrEnum):
     VERIFYING = "Verifying", *_PROGRESS
     SETTLING = "Settling", *_PROGRESS
     WAITING_FOR_TURN = "WaitingForTurn", *_PROGRESS
-    WAITING_FOR_WAVE = "WaitingForWave", Family.GATE, Owner.BRIDGE, Alert.YES, Expiry.LIFTS
+    WAITING_FOR_WAVE = (
+        "WaitingForWave",
+        ReasonFamily.GATE,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.LIFTS,
+    )
     LOOKING_AGAIN = "LookingAgain", *_PROGRESS
     CONVERGED = "Converged", *_PROGRESS
-    NO_LONGER_USED = "NoLongerUsed", Family.OTHER, Owner.WRITER, Alert.YES, Expiry.STAYS
+    NO_LONGER_USED = (
+        "NoLongerUsed",
+        ReasonFamily.OTHER,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
     SUPERSEDED = "Superseded", *_PROGRESS
     SERVICE_GONE = "ServiceGone", *_PROGRESS
     OUTDATED = "Outdated", *_PROGRESS
-    DRIFTED = "Drifted", Family.DEPLOY, Owner.SERVICE, Alert.YES, Expiry.LIFTS
-    STALE_DEPLOY = "StaleDeploy", Family.DEPLOY, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    RELEASE_ROLLED_BACK = "ReleaseRolledBack", Family.DEPLOY, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    FIELDS_CHANGED = "FieldsChanged", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    CONTENT_CHANGED = "ContentChanged", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
+    DRIFTED = "Drifted", ReasonFamily.DEPLOY, Owner.SERVICE, Alert.YES, EffectOfExpiry.LIFTS
+    STALE_DEPLOY = (
+        "StaleDeploy",
+        ReasonFamily.DEPLOY,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    RELEASE_ROLLED_BACK = (
+        "ReleaseRolledBack",
+        ReasonFamily.DEPLOY,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    FIELDS_CHANGED = (
+        "FieldsChanged",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CONTENT_CHANGED = (
+        "ContentChanged",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
     CONTENT_DATED = "ContentDated", *_PROGRESS
-    OVERDUE = "Overdue", Family.OTHER, Owner.WRITER, Alert.YES, Expiry.STAYS
-    NO_BRIDGE = "NoBridge", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
+    OVERDUE = "Overdue", ReasonFamily.OTHER, Owner.WRITER, Alert.YES, EffectOfExpiry.STAYS
+    NO_BRIDGE = "NoBridge", ReasonFamily.OTHER, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
 
     # Operators
-    PAUSED = "Paused", Family.GATE, Owner.BRIDGE, Alert.NO, Expiry.STAYS
-    NEEDS_APPROVAL = "NeedsApproval", Family.GATE, Owner.BRIDGE, Alert.YES, Expiry.LIFTS
-    WINDOW_CLOSED = "WindowClosed", Family.GATE, Owner.BRIDGE, Alert.NO, Expiry.LIFTS
-    NOT_IN_PLAN = "NotInPlan", Family.OTHER, Owner.BRIDGE, Alert.NO, Expiry.STAYS
+    PAUSED = "Paused", ReasonFamily.GATE, Owner.BRIDGE, Alert.NO, EffectOfExpiry.STAYS
+    NEEDS_APPROVAL = (
+        "NeedsApproval",
+        ReasonFamily.GATE,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.LIFTS,
+    )
+    WINDOW_CLOSED = "WindowClosed", ReasonFamily.GATE, Owner.BRIDGE, Alert.NO, EffectOfExpiry.LIFTS
+    NOT_IN_PLAN = "NotInPlan", ReasonFamily.OTHER, Owner.BRIDGE, Alert.NO, EffectOfExpiry.STAYS
     WISHED = "Wished", *_PROGRESS
-    WISH_REFUSED = "WishRefused", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    FORGOTTEN = "Forgotten", Family.UNMAPPED, Owner.NOBODY, Alert.NO, Expiry.STAYS
+    WISH_REFUSED = "WishRefused", ReasonFamily.OTHER, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    FORGOTTEN = "Forgotten", ReasonFamily.UNMAPPED, Owner.NOBODY, Alert.NO, EffectOfExpiry.STAYS
     ADOPTED = "Adopted", *_PROGRESS
-    STATE_LOST = "StateLost", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    AUDIT_UNWRITABLE = "AuditUnwritable", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
+    STATE_LOST = "StateLost", ReasonFamily.OTHER, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    AUDIT_UNWRITABLE = (
+        "AuditUnwritable",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
 
     # Vault
-    VAULT_UNREACHABLE = "VaultUnreachable", Family.VAULT_AWAY, Owner.VAULT, Alert.YES, Expiry.STAYS
-    DATABASE_UNREACHABLE = (
-        "DatabaseUnreachable",
-        Family.DB_AWAY,
+    VAULT_UNREACHABLE = (
+        "VaultUnreachable",
+        ReasonFamily.VAULT_AWAY,
         Owner.VAULT,
         Alert.YES,
-        Expiry.STAYS,
+        EffectOfExpiry.STAYS,
     )
-    LOGIN_REFUSED = "LoginRefused", Family.VAULT_AWAY, Owner.VAULT, Alert.YES, Expiry.STAYS
-    PERMISSION_DENIED = "PermissionDenied", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    PATH_MISSING = "PathMissing", Family.MISSING, Owner.WRITER, Alert.YES, Expiry.STAYS
-    MOUNT_MISSING = "MountMissing", Family.MISSING, Owner.VAULT, Alert.YES, Expiry.STAYS
-    NAMESPACE_MISSING = "NamespaceMissing", Family.MISSING, Owner.VAULT, Alert.YES, Expiry.STAYS
-    NOT_KV_V2 = "NotKvV2", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    NO_VERSION = "NoVersion", Family.OTHER, Owner.WRITER, Alert.YES, Expiry.STAYS
-    VERSION_DELETED = "VersionDeleted", Family.WITHDRAWN, Owner.WRITER, Alert.YES, Expiry.STAYS
-    VERSION_DESTROYED = "VersionDestroyed", Family.WITHDRAWN, Owner.WRITER, Alert.YES, Expiry.STAYS
-    VERSION_WENT_BACK = "VersionWentBack", Family.MISSING, Owner.WRITER, Alert.YES, Expiry.STAYS
-    VAULT_REFUSED = "VaultRefused", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    MANY_MISSING = "ManyMissing", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    NAME_CLASH = "NameClash", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    TOO_MANY_SECRETS = "TooManySecrets", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
+    DATABASE_UNREACHABLE = (
+        "DatabaseUnreachable",
+        ReasonFamily.DB_AWAY,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    LOGIN_REFUSED = (
+        "LoginRefused",
+        ReasonFamily.VAULT_AWAY,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    PERMISSION_DENIED = (
+        "PermissionDenied",
+        ReasonFamily.OTHER,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    PATH_MISSING = (
+        "PathMissing",
+        ReasonFamily.MISSING,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    MOUNT_MISSING = (
+        "MountMissing",
+        ReasonFamily.MISSING,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    NAMESPACE_MISSING = (
+        "NamespaceMissing",
+        ReasonFamily.MISSING,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    NOT_KV_V2 = "NotKvV2", ReasonFamily.OTHER, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
+    NO_VERSION = "NoVersion", ReasonFamily.OTHER, Owner.WRITER, Alert.YES, EffectOfExpiry.STAYS
+    VERSION_DELETED = (
+        "VersionDeleted",
+        ReasonFamily.WITHDRAWN,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    VERSION_DESTROYED = (
+        "VersionDestroyed",
+        ReasonFamily.WITHDRAWN,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    VERSION_WENT_BACK = (
+        "VersionWentBack",
+        ReasonFamily.MISSING,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    VAULT_REFUSED = "VaultRefused", ReasonFamily.OTHER, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
+    MANY_MISSING = "ManyMissing", ReasonFamily.OTHER, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
+    NAME_CLASH = "NameClash", ReasonFamily.OTHER, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    TOO_MANY_SECRETS = (
+        "TooManySecrets",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
 
     # Leased credentials
     NEW_GENERATION = "NewGeneration", *_PROGRESS
@@ -148,87 +256,298 @@ class Reason(StrEnum):
     ROTATION_ASKED = "RotationAsked", *_PROGRESS
     CUSTODY_PROVISIONAL = "CustodyProvisional", *_PROGRESS
     LEASE_KEPT = "LeaseKept", *_PROGRESS
-    LEASE_ENDING = "LeaseEnding", Family.LEASE, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    LEASE_VANISHED = "LeaseVanished", Family.LEASE, Owner.VAULT, Alert.YES, Expiry.STAYS
-    LEASE_UNSTABLE = "LeaseUnstable", Family.LEASE, Owner.VAULT, Alert.YES, Expiry.STAYS
-    FORCED_BY_EXPIRY = "ForcedByExpiry", Family.LEASE, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    GENERATIONS_FAILED = "GenerationsFailed", Family.LEASE, Owner.VAULT, Alert.YES, Expiry.STAYS
+    LEASE_ENDING = "LeaseEnding", ReasonFamily.LEASE, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    LEASE_VANISHED = (
+        "LeaseVanished",
+        ReasonFamily.LEASE,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    LEASE_UNSTABLE = (
+        "LeaseUnstable",
+        ReasonFamily.LEASE,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    FORCED_BY_EXPIRY = (
+        "ForcedByExpiry",
+        ReasonFamily.LEASE,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    GENERATIONS_FAILED = (
+        "GenerationsFailed",
+        ReasonFamily.LEASE,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
     RETIRING = "Retiring", *_PROGRESS
-    CREDENTIAL_ENDED = "CredentialEnded", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    RENEWAL_FAILED = "RenewalFailed", Family.LEASE, Owner.VAULT, Alert.YES, Expiry.STAYS
-    REVOCATION_FAILED = "RevocationFailed", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.APART
-    FOREIGN_LEASE = "ForeignLease", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    ROLE_MISSING = "RoleMissing", Family.MISSING, Owner.VAULT, Alert.YES, Expiry.STAYS
-    PRECHECK_FAILED = "PrecheckFailed", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    CUSTODY_REFUSED = "CustodyRefused", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    CERTIFICATE_INVALID = "CertificateInvalid", Family.OTHER, Owner.VAULT, Alert.YES, Expiry.STAYS
-    CREDENTIAL_SPLIT = "CredentialSplit", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.APART
+    CREDENTIAL_ENDED = (
+        "CredentialEnded",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    RENEWAL_FAILED = (
+        "RenewalFailed",
+        ReasonFamily.LEASE,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    REVOCATION_FAILED = (
+        "RevocationFailed",
+        ReasonFamily.OTHER,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.APART,
+    )
+    FOREIGN_LEASE = "ForeignLease", ReasonFamily.OTHER, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
+    ROLE_MISSING = "RoleMissing", ReasonFamily.MISSING, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
+    PRECHECK_FAILED = (
+        "PrecheckFailed",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CUSTODY_REFUSED = (
+        "CustodyRefused",
+        ReasonFamily.OTHER,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CERTIFICATE_INVALID = (
+        "CertificateInvalid",
+        ReasonFamily.OTHER,
+        Owner.VAULT,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CREDENTIAL_SPLIT = (
+        "CredentialSplit",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.APART,
+    )
 
     # Content
-    FIELD_MISSING = "FieldMissing", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    FIELD_NOT_TEXT = "FieldNotText", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    CONTENT_EMPTY = "ContentEmpty", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    CONTENT_DAMAGED = "ContentDamaged", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    CONTENT_TOO_LARGE = "ContentTooLarge", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    NOT_BASE64 = "NotBase64", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    FORMAT_CANNOT_HOLD = "FormatCannotHold", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
-    TEMPLATE_FAILED = "TemplateFailed", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
+    FIELD_MISSING = (
+        "FieldMissing",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    FIELD_NOT_TEXT = (
+        "FieldNotText",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CONTENT_EMPTY = (
+        "ContentEmpty",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CONTENT_DAMAGED = (
+        "ContentDamaged",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CONTENT_TOO_LARGE = (
+        "ContentTooLarge",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    NOT_BASE64 = "NotBase64", ReasonFamily.CONTENT, Owner.WRITER, Alert.YES, EffectOfExpiry.STAYS
+    FORMAT_CANNOT_HOLD = (
+        "FormatCannotHold",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    TEMPLATE_FAILED = (
+        "TemplateFailed",
+        ReasonFamily.CONTENT,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
 
     # Swarm
-    NOT_OWNED = "NotOwned", Family.DEPLOY, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    CONTENT_DIFFERS = "ContentDiffers", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    SERVICE_MISSING = "ServiceMissing", Family.NOT_GIVEN, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    LABEL_NOT_ALLOWED = "LabelNotAllowed", Family.NOT_GIVEN, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    LABEL_MISTAKEN = "LabelMistaken", Family.NOT_GIVEN, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    SERVICE_BUSY = "ServiceBusy", Family.OTHER, Owner.SERVICE, Alert.NO, Expiry.STAYS
-    RELEASE_FAILED = "ReleaseFailed", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    TARGET_TAKEN = "TargetTaken", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    FIELDS_SHARED = "FieldsShared", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    TEMPLATING_ENDS = "TemplatingEnds", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    WOULD_RERUN = "WouldRerun", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    KIND_UNKNOWN = "KindUnknown", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.APART
-    HAND_MADE_IN_USE = "HandMadeInUse", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.APART
-    SWARM_REFUSED = "SwarmRefused", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    TRYING_AGAIN = "TryingAgain", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
-    UNMAPPED = "Unmapped", Family.UNMAPPED, Owner.BRIDGE, Alert.NO, Expiry.STAYS
-    NOT_UNDERSTOOD = "NotUnderstood", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
+    NOT_OWNED = "NotOwned", ReasonFamily.DEPLOY, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    CONTENT_DIFFERS = (
+        "ContentDiffers",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    SERVICE_MISSING = (
+        "ServiceMissing",
+        ReasonFamily.NOT_GIVEN,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    LABEL_NOT_ALLOWED = (
+        "LabelNotAllowed",
+        ReasonFamily.NOT_GIVEN,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    LABEL_MISTAKEN = (
+        "LabelMistaken",
+        ReasonFamily.NOT_GIVEN,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    SERVICE_BUSY = "ServiceBusy", ReasonFamily.OTHER, Owner.SERVICE, Alert.NO, EffectOfExpiry.STAYS
+    RELEASE_FAILED = (
+        "ReleaseFailed",
+        ReasonFamily.OTHER,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    TARGET_TAKEN = "TargetTaken", ReasonFamily.OTHER, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    FIELDS_SHARED = (
+        "FieldsShared",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    TEMPLATING_ENDS = (
+        "TemplatingEnds",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    WOULD_RERUN = "WouldRerun", ReasonFamily.OTHER, Owner.SERVICE, Alert.YES, EffectOfExpiry.STAYS
+    KIND_UNKNOWN = "KindUnknown", ReasonFamily.OTHER, Owner.SERVICE, Alert.YES, EffectOfExpiry.APART
+    HAND_MADE_IN_USE = (
+        "HandMadeInUse",
+        ReasonFamily.OTHER,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.APART,
+    )
+    SWARM_REFUSED = (
+        "SwarmRefused",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    TRYING_AGAIN = "TryingAgain", ReasonFamily.OTHER, Owner.BRIDGE, Alert.YES, EffectOfExpiry.STAYS
+    UNMAPPED = "Unmapped", ReasonFamily.UNMAPPED, Owner.BRIDGE, Alert.NO, EffectOfExpiry.STAYS
+    NOT_UNDERSTOOD = (
+        "NotUnderstood",
+        ReasonFamily.OTHER,
+        Owner.BRIDGE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
 
     # Aliases
     ALIAS_SWITCHING = "AliasSwitching", *_PROGRESS
-    ALIAS_OUTDATED = "AliasOutdated", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    ALIAS_UNMANAGED = "AliasUnmanaged", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
+    ALIAS_OUTDATED = (
+        "AliasOutdated",
+        ReasonFamily.OTHER,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    ALIAS_UNMANAGED = (
+        "AliasUnmanaged",
+        ReasonFamily.OTHER,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
 
     # Failed and blocked rollouts
-    ROLL_FAILED = "RollFailed", Family.FAILED, Owner.WRITER, Alert.YES, Expiry.STAYS
-    FAILED_ELSEWHERE = "FailedElsewhere", Family.FAILED, Owner.WRITER, Alert.YES, Expiry.STAYS
-    SET_ASIDE = "SetAside", Family.OTHER, Owner.BRIDGE, Alert.NO, Expiry.STAYS
-    SERVICE_UNHEALTHY = "ServiceUnhealthy", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
+    ROLL_FAILED = "RollFailed", ReasonFamily.FAILED, Owner.WRITER, Alert.YES, EffectOfExpiry.STAYS
+    FAILED_ELSEWHERE = (
+        "FailedElsewhere",
+        ReasonFamily.FAILED,
+        Owner.WRITER,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    SET_ASIDE = "SetAside", ReasonFamily.OTHER, Owner.BRIDGE, Alert.NO, EffectOfExpiry.STAYS
+    SERVICE_UNHEALTHY = (
+        "ServiceUnhealthy",
+        ReasonFamily.OTHER,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
     GOING_BACK = "GoingBack", *_PROGRESS
-    TRIED_ALONE = "TriedAlone", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    CHANGED_MEANWHILE = "ChangedMeanwhile", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    NO_WAY_BACK = "NoWayBack", Family.FAILED, Owner.WRITER, Alert.YES, Expiry.STAYS
+    TRIED_ALONE = "TriedAlone", ReasonFamily.OTHER, Owner.SERVICE, Alert.YES, EffectOfExpiry.STAYS
+    CHANGED_MEANWHILE = (
+        "ChangedMeanwhile",
+        ReasonFamily.OTHER,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    NO_WAY_BACK = "NoWayBack", ReasonFamily.FAILED, Owner.WRITER, Alert.YES, EffectOfExpiry.STAYS
     NODE_LOST = "NodeLost", *_PROGRESS
     CANNOT_BE_SCHEDULED = (
         "CannotBeScheduled",
-        Family.BLOCKED,
+        ReasonFamily.BLOCKED,
         Owner.SERVICE,
         Alert.YES,
-        Expiry.STAYS,
+        EffectOfExpiry.STAYS,
     )
-    IMAGE_MISSING = "ImageMissing", Family.BLOCKED, Owner.SERVICE, Alert.YES, Expiry.STAYS
-    CANNOT_START = "CannotStart", Family.BLOCKED, Owner.SERVICE, Alert.YES, Expiry.STAYS
+    IMAGE_MISSING = (
+        "ImageMissing",
+        ReasonFamily.BLOCKED,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
+    CANNOT_START = (
+        "CannotStart",
+        ReasonFamily.BLOCKED,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,
+    )
 
 
-def _of(*families: Family) -> frozenset[Reason]:
+def _reasons_in(*families: ReasonFamily) -> frozenset[Reason]:
     return frozenset(reason for reason in Reason if reason.family in families)
 
 
 # As sets, these also match the text of a stored reason, which may be from a newer release.
-VAULT_AWAY = _of(Family.VAULT_AWAY)
-UNREACHABLE = _of(Family.VAULT_AWAY, Family.DB_AWAY)
-GONE_FROM_VAULT = _of(Family.MISSING) | {Reason.PERMISSION_DENIED}  # as after a restore
-NOT_CONFIGURED = _of(Family.UNMAPPED)
-NOBODY_AWAITED = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
+VAULT_UNAVAILABLE = _reasons_in(ReasonFamily.VAULT_AWAY)
+UNREACHABLE = _reasons_in(ReasonFamily.VAULT_AWAY, ReasonFamily.DB_AWAY)
+# as after a restore
+GONE_FROM_VAULT = _reasons_in(ReasonFamily.MISSING) | {Reason.PERMISSION_DENIED}
+NOT_CONFIGURED = _reasons_in(ReasonFamily.UNMAPPED)
+NEEDS_NOBODY = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
 
 HOLDS_ROTATION = frozenset((Reason.WINDOW_CLOSED, Reason.RETIRING, Reason.LEASE_ENDING))
 """Reasons that delay a new credential although one is due or requested."""

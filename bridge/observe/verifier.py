@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from bridge.model.configuration.probe import OPEN, Verification, Verified
+from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification, VerificationResult
 from bridge.runtime.clock import boot_clock
-from bridge.servers.attempt import Attempt
+from bridge.servers.probe_attempt import ProbeAttempt
 
-MOST = 8
+MAX_PARALLEL_ATTEMPTS = 8
 """Most attempts at the same time."""
 
 LEEWAY = 5.0
@@ -33,9 +33,9 @@ class _Progress:
 
     due: float = 0.0
     failures: int = 0
-    attempt: Attempt | None = None
+    attempt: ProbeAttempt | None = None
     deadline: float = 0.0
-    result: Verified = OPEN
+    result: VerificationResult = VERIFICATION_PENDING
 
 
 class Verifier:
@@ -58,16 +58,18 @@ class Verifier:
         try:
             yield
         finally:
-            self.want(())
+            self.set_requested(())
 
-    def found(self) -> Mapping[Verification, Verified]:
+    def results(self) -> Mapping[Verification, VerificationResult]:
         """Return the known results of the requested verifications."""
         with self._lock:
             return {
                 verification: progress.result for verification, progress in self._progress.items()
             }
 
-    def want(self, wanted: Iterable[Verification]) -> None:
+    found = results  # released name
+
+    def set_requested(self, wanted: Iterable[Verification]) -> None:
         """Begin the attempts that are due, and abandon those that are not requested any more.
 
         A service that passed is not verified again. One that failed is, since it may recover. The
@@ -79,7 +81,7 @@ class Verifier:
             for abandoned in [tracked for tracked in self._progress if tracked not in requested]:
                 attempt = self._progress.pop(abandoned).attempt
                 if attempt:
-                    attempt.give_up()
+                    attempt.abort()
             for verification in requested:
                 self._progress.setdefault(verification, _Progress())
             for verification, progress in sorted(
@@ -87,28 +89,37 @@ class Verifier:
             ):
                 self._advance(verification, progress)
 
+    want = set_requested  # released name
+
     def _advance(self, verification: Verification, progress: _Progress) -> None:
         now = self._clock()
         if progress.attempt and now >= progress.deadline:
-            progress.attempt.give_up()
+            progress.attempt.abort()
             self._finish_attempt(verification, progress.attempt, "it timed out")
         running = sum(other.attempt is not None for other in self._progress.values())
-        if progress.attempt or progress.result.passed or now < progress.due or running >= MOST:
+        if (
+            progress.attempt
+            or progress.result.passed
+            or now < progress.due
+            or running >= MAX_PARALLEL_ATTEMPTS
+        ):
             return
         probe = verification.probe
-        progress.attempt = attempt = Attempt(probe, verification.service)
+        progress.attempt = attempt = ProbeAttempt(probe, verification.service)
         progress.due, progress.deadline = now + probe.interval, now + probe.timeout + LEEWAY
         name, arguments = f"verify {verification.service}", (verification, attempt)
         threading.Thread(target=self._run_attempt, args=arguments, name=name, daemon=True).start()
 
-    def _run_attempt(self, verification: Verification, attempt: Attempt) -> None:
+    def _run_attempt(self, verification: Verification, attempt: ProbeAttempt) -> None:
         try:
             failure = attempt.run()
         except Exception as error:  # noqa: BLE001 - any error leaves the service unverified
             failure = f"the try failed ({type(error).__name__})"
         self._finish_attempt(verification, attempt, failure)
 
-    def _finish_attempt(self, verification: Verification, attempt: Attempt, failure: str) -> None:
+    def _finish_attempt(
+        self, verification: Verification, attempt: ProbeAttempt, failure: str
+    ) -> None:
         with self._lock:
             progress = self._progress.get(verification)
             if progress is None or progress.attempt is not attempt:
@@ -117,9 +128,9 @@ class Verifier:
             retries = verification.probe.retries
             progress.failures = progress.failures + 1 if failure else 0
             if not failure:
-                progress.result = Verified(True)
+                progress.result = VerificationResult(True)
             elif progress.failures >= retries:
-                progress.result = Verified(False, f"{failure}, {retries} times in a row")
+                progress.result = VerificationResult(False, f"{failure}, {retries} times in a row")
             elif progress.result.passed is None:
-                progress.result = Verified(None, failure)
+                progress.result = VerificationResult(None, failure)
         self._wake()

@@ -1,5 +1,17 @@
 """Operators' requests: writes them to the swarm and follows them."""
 
-from bridge.operate.requests import BY_SYNC, RECORDED, NoSuchSecret, Operator, WishRefused
+from bridge.operate.requests import (
+    RESUME_RECORDED_SECONDS,
+    SYNC_WILL_DO_IT,
+    NoSuchSecret,
+    Operator,
+    RequestRefused,
+)
 
 __all__ = ["BY_SYNC", "RECORDED", "NoSuchSecret", "Operator", "WishRefused"]
+
+
+# Former names, which are released.
+BY_SYNC = SYNC_WILL_DO_IT
+RECORDED = RESUME_RECORDED_SECONDS
+WishRefused = RequestRefused

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from bridge.decide.inputs.trees import grow
+from bridge.decide.inputs.trees import expand_trees
 from bridge.decide.versions.adoption import (
     adoptable_for,
+    adoption_conflict,
     hand_made_aliases,
-    in_the_way,
-    never_adopted,
+    why_not_adoptable,
 )
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -24,15 +24,15 @@ from bridge.model.content.newlines import newline_variants, without_newline
 from bridge.model.content.payload import Concealed, render
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.requests import Adopted
+from bridge.model.stored.requests import AdoptionMatch
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.names import names_by_hand
+from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
-from bridge.observe.vault.read import look_at_vault
+from bridge.observe.vault.read import read_vault_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
 
 class CannotAdopt(BridgeError):
@@ -55,7 +55,10 @@ class NearMatch:
 
 @dataclass(slots=True)
 class _Matches:
-    """The fields ``equal``, ``same`` and ``near`` of ``Compared``, by the Docker secret's id."""
+    """The fields ``equal``, ``same`` and ``near`` of ``HandMadeComparison``.
+
+    The keys are the ids of Docker secrets.
+    """
 
     equal: dict[str, Identity] = field(default_factory=dict)
     same: dict[str, DockerSecret] = field(default_factory=dict)
@@ -63,7 +66,7 @@ class _Matches:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Compared:
+class HandMadeComparison:
     """A hand-made Docker secret, and the version in Vault with the same content.
 
     Attributes:
@@ -86,16 +89,16 @@ class Compared:
     near: NearMatch | None = None
 
     @property
-    def adopted(self) -> Adopted:
+    def adopted(self) -> AdoptionMatch:
         """The entry for this Docker secret in an ``adopt`` request."""
         same = self.same.id if self.same else ""
         alike = self.near.docker_id if self.near else None
         if self.equal is None:
-            return Adopted(self.docker.id, same=same, alike=alike)
-        return Adopted(self.docker.id, self.equal.version, self.equal.created, same, alike)
+            return AdoptionMatch(self.docker.id, same=same, alike=alike)
+        return AdoptionMatch(self.docker.id, self.equal.version, self.equal.created, same, alike)
 
 
-def secrets_of(
+def adoptable_secrets(
     desired: Desired, names: Collection[str], vault: Vault, view: SwarmView, now: float
 ) -> dict[str, DesiredSecret]:
     """Return the secrets that may have hand-made versions, by name.
@@ -108,14 +111,14 @@ def secrets_of(
     configured = {secret.name: secret for secret in desired.secrets}
     if not desired.trees:
         return configured
-    lists = look_at_vault(vault, Units([tree.place for tree in desired.trees]), now)
+    lists = read_vault_view(vault, ReadUnits([tree.place for tree in desired.trees]), now)
     hand_made = (s for s in view.secrets if view.may_be_adopted(s.id, desired.instance))
-    wanted = set(names) or {name for s in hand_made for name in names_by_hand(s.name)}
-    grown = grow(desired, World(lists, view), wanted)
+    wanted = set(names) or {name for s in hand_made for name in hand_made_base_names(s.name)}
+    grown = expand_trees(desired, World(lists, view), wanted)
     return configured | {secret.name: secret for secret in grown.secrets}
 
 
-def compare(
+def compare_with_vault(
     secret: DesiredSecret,
     instance: str,
     servers: tuple[Vault, Swarm],
@@ -124,7 +127,7 @@ def compare(
     *,
     patterns: Collection[str] = (),
     owners: Mapping[str, str] | None = None,
-) -> tuple[Compared, ...]:
+) -> tuple[HandMadeComparison, ...]:
     """Return the hand-made Docker secrets of a secret, newest first; empty if there are none.
 
     Args:
@@ -137,13 +140,13 @@ def compare(
             adopting them would roll services.
         VaultError, SwarmError: A server gives no usable answer.
     """
-    if never_adopted(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
+    if why_not_adoptable(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
         return tuple(_as_alias(docker, view) for _, docker in aliases)
     alias_names = [name for _, name in secret.aliases]
     hand_made = adoptable_for(secret, instance, view, patterns=patterns, owners=owners or {})
     if not hand_made:
         return ()
-    refusal = never_adopted(secret) or in_the_way(
+    refusal = why_not_adoptable(secret) or adoption_conflict(
         instance, secret.name, (docker_secret.id for docker_secret in hand_made), view
     )
     if refusal:
@@ -151,7 +154,7 @@ def compare(
     current, versions = _vault_versions(servers[0], secret.source, now)
     mirrored = {
         version.identity: view.secret_by_id[version.id]
-        for version in view.mirrors_of(instance, secret.name)
+        for version in view.versions_of(instance, secret.name)
     }
     # Among equal Docker secrets, the one that most services use becomes the version.
     order = sorted(
@@ -159,7 +162,7 @@ def compare(
     )
     matches = _match_versions(secret, order, (current, versions), servers, mirrored)
     return tuple(
-        Compared(
+        HandMadeComparison(
             docker=docker_secret,
             equal=matches.equal.get(docker_secret.id),
             current=matches.equal.get(docker_secret.id) == current,
@@ -174,9 +177,9 @@ def compare(
     )
 
 
-def _as_alias(docker: DockerSecret, view: SwarmView) -> Compared:
+def _as_alias(docker: DockerSecret, view: SwarmView) -> HandMadeComparison:
     services = tuple(sorted(s.name for s in view.services_by_secret.get(docker.id, ())))
-    return Compared(
+    return HandMadeComparison(
         docker=docker, equal=None, current=False, services=services, is_alias=True, only_alias=True
     )
 
@@ -208,7 +211,7 @@ def _match_versions(
             continue
         if mirrored_secret:
             data = _as_mirrored(swarm, mirrored_secret, data)
-        match = mirrored_secret or _first_holding(swarm, secret, unmatched, data)
+        match = mirrored_secret or _first_with_value(swarm, secret, unmatched, data)
         if match is None and identity == current:
             raise _mismatch_error(swarm, secret, unmatched, current, data, warning)
         if match and not mirrored_secret:
@@ -283,7 +286,7 @@ def _render_version(
     return None, None
 
 
-def _first_holding(
+def _first_with_value(
     swarm: Swarm, secret: DesiredSecret, hand_made: Sequence[DockerSecret], data: Concealed
 ) -> DockerSecret | None:
     """Return the first Docker secret with this value and the configured template driver."""
@@ -312,7 +315,7 @@ def _mismatch_error(
     version_text = f"version {current.version} of {current.source}"
     bare = without_newline(data)
     for variant in newline_variants(data):
-        match = _first_holding(swarm, secret, hand_made, variant)
+        match = _first_with_value(swarm, secret, hand_made, variant)
         if match is None:
             continue
         if variant.reveal() == bare:
@@ -331,3 +334,9 @@ def _mismatch_error(
         f"{version_text} is none of {names}{cause}",
         hint="write the value that services use now to Vault, and repeat this",
     )
+
+
+# Former names, which are released.
+Compared = HandMadeComparison
+secrets_of = adoptable_secrets
+compare = compare_with_vault

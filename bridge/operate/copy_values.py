@@ -15,7 +15,7 @@ from enum import StrEnum
 from urllib.parse import quote
 
 from bridge import encode
-from bridge.errors import NOT_UNDERSTOOD, ContentRefused, VaultError, VaultRefused
+from bridge.errors import PARSE_ERRORS, ContentRefused, VaultError, VaultRefused
 from bridge.model.configuration.desired import DesiredSecret, TrailingNewline
 from bridge.model.content.newlines import newline_variants
 from bridge.model.content.payload import MAX_BYTES, Concealed, render
@@ -24,14 +24,14 @@ from bridge.operate.adopt import CannotAdopt
 from bridge.operate.locate import ValueInUse
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, WrittenMeanwhile, mount_of
+from bridge.servers.vault.documents import CheckAndSetFailed, Documents, mount_of
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import data_of
 from bridge.sources.kv.expiry import scheduled_deletion
 from bridge.sources.kv.metadata import read_document
 
 
-class Result(StrEnum):
+class CopyResult(StrEnum):
     """The result for one value."""
 
     COPIED = "copied"
@@ -40,7 +40,7 @@ class Result(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class CopyOutcome:
     """The result for one value, with its details.
 
     Attributes:
@@ -50,7 +50,7 @@ class Outcome:
     """
 
     value: ValueInUse
-    result: Result
+    result: CopyResult
     message: str | None = None
     edited: str | None = None
     needs_archive: bool = False
@@ -58,7 +58,10 @@ class Outcome:
 
 @dataclass(slots=True, repr=False)  # it holds a secret value (I6)
 class _Field:
-    """A value on its way into a new path: its text for Vault, or the obstacle; see ``Outcome``."""
+    """A value on its way into a new path: its text for Vault, or the obstacle.
+
+    See ``CopyOutcome``.
+    """
 
     value: ValueInUse
     text: str | None = None
@@ -93,7 +96,7 @@ def require_kv2(vault: Vault, source: Source) -> None:
 
 def deletion_after_copy(vault: Vault, source: Source, now: float) -> str | None:
     """Return a warning if Vault will delete a path's value by itself; None if that is unknown."""
-    with suppress(VaultError, HttpError, *NOT_UNDERSTOOD):
+    with suppress(VaultError, HttpError, *PARSE_ERRORS):
         if metadata := Documents(vault.session, source.mount).metadata(source.place):
             return scheduled_deletion(source, read_document(metadata), now)
         # In a dry run there is no version yet, so only the mount's settings show it.
@@ -124,29 +127,29 @@ class Copier:
     add_decode: Callable[[ValueInUse], str | None]
     dry_run: bool
 
-    def copy(self, source: Source, values: Sequence[ValueInUse]) -> list[Outcome]:
+    def copy(self, source: Source, values: Sequence[ValueInUse]) -> list[CopyOutcome]:
         """Create a path with these values, or compare them with the path if it exists."""
         documents = Documents(self.vault.session, source.mount)
         try:
             # A deleted version keeps its metadata, so such a path counts as existing too.
             if not documents.metadata(source.place):
                 # The other writer may be this very request, repeated after a lost answer (I13).
-                with suppress(WrittenMeanwhile):
+                with suppress(CheckAndSetFailed):
                     return list(self._create(documents, source, values))
             fields = documents.read(source.place).data
         except VaultRefused as error:
-            return [Outcome(value, Result.LEFT, str(error)) for value in values]
+            return [CopyOutcome(value, CopyResult.LEFT, str(error)) for value in values]
         return [self._compare(value, fields) for value in values]
 
     def _create(
         self, documents: Documents, source: Source, values: Sequence[ValueInUse]
-    ) -> Iterator[Outcome]:
+    ) -> Iterator[CopyOutcome]:
         for value in values:
             if value.why_not_copied:
                 message = f"{value.why_not_copied}. Write its value to {source} yourself"
                 if not all(other.why_not_copied for other in values):
                     message += " after the copy, with `vault kv patch`, which keeps other fields"
-                yield Outcome(value, Result.LEFT, message)
+                yield CopyOutcome(value, CopyResult.LEFT, message)
         fields = [self._read_field(value) for value in values if not value.why_not_copied]
 
         texts = _join(fields, values)
@@ -157,9 +160,11 @@ class Copier:
         for field in fields:
             if missing:
                 message = field.obstacle or f"{source} is written at once, and needs {missing} too"
-                yield Outcome(field.value, Result.LEFT, message, field.edited, field.needs_archive)
+                yield CopyOutcome(
+                    field.value, CopyResult.LEFT, message, field.edited, field.needs_archive
+                )
             else:
-                yield Outcome(field.value, Result.COPIED, edited=field.edited)
+                yield CopyOutcome(field.value, CopyResult.COPIED, edited=field.edited)
 
     def _read_field(self, value: ValueInUse) -> _Field:
         field = _Field(value)
@@ -181,20 +186,20 @@ class Copier:
         field.text = b64encode(data.reveal()).decode()
         return field
 
-    def _compare(self, value: ValueInUse, fields: dict[str, object] | None) -> Outcome:
+    def _compare(self, value: ValueInUse, fields: dict[str, object] | None) -> CopyOutcome:
         with suppress(ContentRefused):
             stored = render(fields or {}, value.content)
             if self._first_confirmed(value, [stored]):
-                return Outcome(value, Result.PRESENT)
+                return CopyOutcome(value, CopyResult.PRESENT)
             if self._first_confirmed(value, newline_variants(stored)):
                 message = (
                     f"{value.secret.source} exists already, and differs only in a trailing newline."
                     f" {self._newline_remedy(value, fields or {})}"
                 )
-                return Outcome(value, Result.LEFT, message)
+                return CopyOutcome(value, CopyResult.LEFT, message)
         state = "has no current version" if fields is None else "does not have this value"
         message = f"{value.secret.source} exists already, and {state}"
-        return Outcome(value, Result.LEFT, f"{message}. Give the entry another `path`")
+        return CopyOutcome(value, CopyResult.LEFT, f"{message}. Give the entry another `path`")
 
     def _newline_remedy(self, value: ValueInUse, fields: dict[str, object]) -> str:
         for setting in TrailingNewline:

@@ -17,16 +17,16 @@ from bridge import __version__
 from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.next_cycle.cadence import SECOND_LOOK
-from bridge.decide.next_cycle.remember import remember
-from bridge.health.endpoint import ask_view
+from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
+from bridge.decide.next_cycle.remember import next_memory
+from bridge.health.endpoint import query_vault_snapshot
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.snapshot import Snapshot, read_memory, read_view, write_memory, write_view
 from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import read_source, source_label
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.observe.vault.cache import is_away
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.observe.vault.cache import means_vault_unavailable
 from bridge.observe.vault.schedule import LONGEST_PERIOD, watch_period
 from bridge.servers.swarm import Swarm
 
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from bridge.model.vault.view import VaultView
     from bridge.model.versions.source import Source
 
-PATIENCE = 2.0
+VAULT_TIME_BUDGET = 2.0
 """Seconds that a command may spend on Vault requests unless an option asks for more."""
 
 
@@ -51,19 +51,21 @@ class RunningLoop(Protocol):
     def memory(self) -> Memory:
         """The memory as of the latest cycle."""
 
-    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state; None while Vault is not watched."""
 
+    told = vault_snapshot  # type: ignore[misc]  # released name
 
-def tell(
+
+def snapshot_for_command(
     loop: RunningLoop, settings: VaultSettings, refresh: Sequence[str]
 ) -> dict[str, Any] | None:
-    """Return the running bridge's snapshot, for ``ask_view``; None if it has none yet.
+    """Return the running bridge's snapshot, for ``query_vault_snapshot``; None if it has none yet.
 
     Args:
         refresh: Labels of the sources to read again first.
     """
-    view = loop.told(PATIENCE, [read_source(label) for label in refresh])
+    view = loop.vault_snapshot(VAULT_TIME_BUDGET, [read_source(label) for label in refresh])
     if view is None:
         return None
     return {
@@ -73,18 +75,18 @@ def tell(
     }
 
 
-Ask = Callable[[Sequence["Source"]], VaultView]
+VaultPathReader = Callable[[Sequence["Source"]], VaultView]
 """Reads some paths from Vault."""
 
 
-def plan_beside(
-    configuration: Configuration, read_vault: Ask, *, fresh: bool = False
+def plan_from_local_snapshot(
+    configuration: Configuration, read_vault: VaultPathReader, *, fresh: bool = False
 ) -> tuple[World, Plan, Snapshot] | None:
     """Plan with the local bridge's snapshot of Vault.
 
     Args:
         read_vault: Reads the paths that the bridge does not watch.
-        fresh: Take longer than ``PATIENCE`` if needed; see ``_refreshed``.
+        fresh: Take longer than ``VAULT_TIME_BUDGET`` if needed; see ``_refreshed``.
 
     Returns:
         None if no bridge that watches this Vault runs here, or if its view cannot be used.
@@ -100,7 +102,7 @@ def plan_beside(
         return None
     memory = snapshot.memory
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = look_at_swarm(swarm, desired.instance, time.time(), rollout=desired.rollout)
+        view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
         needed = _for_configuration(snapshot, configuration, view, read_vault)
         if needed is None:
             return None
@@ -109,10 +111,10 @@ def plan_beside(
         planned = decide(resolved, world, memory, time.time())
         if planned.doubtful:
             # As in a cycle, anything that seems to be missing needs a confirming read.
-            memory = remember(resolved, memory, world, (), time.time())
-            time.sleep(SECOND_LOOK)
+            memory = next_memory(resolved, memory, world, (), time.time())
+            time.sleep(CONFIRMATION_DELAY)
             doubtful = [s.source for s in resolved.desired.secrets if s.name in planned.doubtful]
-            view = look_at_swarm(swarm, desired.instance, time.time(), rollout=desired.rollout)
+            view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
             snapshot = _fetch_snapshot(configuration, read_vault, doubtful)
             needed = (
                 _for_configuration(snapshot, configuration, view, read_vault) if snapshot else None
@@ -123,7 +125,7 @@ def plan_beside(
 
 
 def _refreshed(
-    snapshot: Snapshot, configuration: Configuration, read_vault: Ask, began: float
+    snapshot: Snapshot, configuration: Configuration, read_vault: VaultPathReader, began: float
 ) -> Snapshot | None:
     """Have the bridge reread all paths whose answers are older than this command.
 
@@ -140,7 +142,7 @@ def _refreshed(
         stale = [
             s
             for s, answer in view.paths.items()
-            if view.asked_at(s) < began and not is_away(answer)
+            if view.queried_at(s) < began and not means_vault_unavailable(answer)
         ]
         if not stale:
             break
@@ -149,7 +151,7 @@ def _refreshed(
 
 
 def _fetch_snapshot(
-    configuration: Configuration, read_vault: Ask, refresh: Sequence[Source] = ()
+    configuration: Configuration, read_vault: VaultPathReader, refresh: Sequence[Source] = ()
 ) -> Snapshot | None:
     """Fetch the local bridge's snapshot and add missing paths; None if it is unusable.
 
@@ -157,7 +159,9 @@ def _fetch_snapshot(
         refresh: Sources that the bridge must read again, even if it would not read all of them.
     """
     settings, sources = configuration.settings.vault, configuration.desired.sources
-    answer = ask_view(configuration.desired.instance, [source_label(source) for source in refresh])
+    answer = query_vault_snapshot(
+        configuration.desired.instance, [source_label(source) for source in refresh]
+    )
     if not isinstance(answer, dict) or any(
         answer.get(key) != value for key, value in _vault_identity(settings).items()
     ):
@@ -173,7 +177,7 @@ def _fetch_snapshot(
 
 
 def _for_configuration(
-    snapshot: Snapshot, configuration: Configuration, swarm: SwarmView, read_vault: Ask
+    snapshot: Snapshot, configuration: Configuration, swarm: SwarmView, read_vault: VaultPathReader
 ) -> Snapshot | None:
     """Return the part of a snapshot that the configuration needs, including paths of trees."""
     desired, settings = configuration.desired, configuration.settings.vault
@@ -187,12 +191,15 @@ def _for_configuration(
 
 
 def _with_missing_sources(
-    snapshot: Snapshot, sources: Sequence[Source], settings: VaultSettings, read_vault: Ask
+    snapshot: Snapshot,
+    sources: Sequence[Source],
+    settings: VaultSettings,
+    read_vault: VaultPathReader,
 ) -> Snapshot | None:
     """Return the snapshot with the missing sources added; None if too many are missing."""
     view = snapshot.view
     missing = [source for source in sources if source not in view.paths]
-    if len(missing) > PATIENCE * settings.max_rps:
+    if len(missing) > VAULT_TIME_BUDGET * settings.max_rps:
         return None
     if missing:
         own_view = read_vault(missing)
@@ -215,3 +222,8 @@ def _restricted_to(view: VaultView, sources: Sequence[Source]) -> VaultView:
         paths={source: view.paths[source] for source in sources},
         asked={source: at for source in sources if (at := view.asked.get(source)) is not None},
     )
+
+
+# Former names, which are released.
+tell = snapshot_for_command
+plan_beside = plan_from_local_snapshot

@@ -8,60 +8,60 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from bridge.decide.commands.awaited import (
-    Awaited,
-    awaited,
-    maybe_due,
-    next_held_by,
-    obstacle,
-    unended,
+from bridge.decide.commands.expected_version import ExpectedVersion
+from bridge.decide.commands.pending_work import (
+    PendingWork,
+    pending_next_credential,
+    pending_revocations,
+    pending_work_of,
+    why_next_credential_waits,
+    why_request_waits,
 )
-from bridge.decide.commands.expected import Expected
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.next_cycle.cadence import ELECTION
-from bridge.decide.next_cycle.remember import remember
-from bridge.errors import NO_ANSWER, BridgeError, Exit
-from bridge.leader.lease import holder_of
+from bridge.decide.next_cycle.cadence import SWARM_ELECTION_TIMEOUT
+from bridge.decide.next_cycle.remember import next_memory
+from bridge.errors import ELECTION_ERRORS, BridgeError, Exit
+from bridge.leader.lease import read_lease_holder
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.leadership import TTL, Holder
+from bridge.model.cycle.leadership import LEADER_LEASE_TTL, LeaderLeaseHolder
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import ADVANCING, Reason
-from bridge.model.stored.requests import Do, OperatorRequest, Until
+from bridge.model.stored.requests import OperatorRequest, RequestCommand, WaitUntil
 from bridge.model.swarm.view import SwarmView
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.operate.requests import BY_SYNC, WishRefused
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.operate.requests import SYNC_WILL_DO_IT, RequestRefused
 from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
 
-LOOK = 0.5
+SWARM_POLL_INTERVAL = 0.5
 """Seconds between two reads of the swarm."""
 
-QUIET = 5.0
+ISSUE_WAIT_SECONDS = 5.0
 """Seconds within which a bridge issues a due credential and the swarm shows it."""
 
 
-class NotFollowed(BridgeError):
+class RequestTimedOut(BridgeError):
     """No bridge has carried out the request in time. It stays in the swarm, so one still may."""
 
     exit_code = Exit.HELD
 
 
-def follow(
+def wait_for_request(
     swarm: Swarm,
     desired: Desired,
     name: str,
     timeout: float,
     *,
     clock: Callable[[], float] | None = None,
-    until: Until = Until.ROLLED,
+    until: WaitUntil = WaitUntil.ROLLED,
     afresh: bool = False,
     tell: Callable[[str], object] = lambda _: None,
     show: Callable[[CycleReport], object] = lambda _: None,
-    expected: Sequence[Expected] = (),
+    expected: Sequence[ExpectedVersion] = (),
     outlasts_rollouts: bool = False,
 ) -> Plan:
     """Wait until a request was carried out and no service is rolling; return the final plan.
@@ -70,7 +70,7 @@ def follow(
         clock: Seconds since the epoch, from a clock that nobody sets while it runs.
         until: ``ENDED`` also waits until the former credentials are no longer valid.
         afresh: Also wait for the next generation of a leased credential, if one is due. Only the
-            bridge knows that, so nothing must happen for ``QUIET`` seconds.
+            bridge knows that, so nothing must happen for ``ISSUE_WAIT_SECONDS`` seconds.
         tell: Called with a progress message whenever there is something new to wait for.
         show: Called with a report after each read of the swarm.
         expected: Versions that must be mirrored first.
@@ -89,7 +89,7 @@ def follow(
         request = _pending_request(name, view)
         now = clock()
         # Vault's errors are no result of the command, and an unread role would hide the real one.
-        world = World(infer_vault(desired, view, now, vault_errors={}), view)
+        world = World(infer_vault_view(desired, view, now, vault_errors={}), view)
         resolved = resolve(desired, world)
         plan = decide(resolved, world, memory, now)
         show(CycleReport(at=now, took=0.0, world=world, plan=plan))
@@ -97,7 +97,7 @@ def follow(
         waiting = waiting or _unmirrored(expected, desired.instance, view, plan, holder)
         if not waiting:
             return plan
-        waiting = wait.explained(waiting, request, plan, world, holder)
+        waiting = wait.with_cause_of_delay(waiting, request, plan, world, holder)
         if not waiting.parts <= wait.announced:
             tell(f"Waiting for {waiting.text}.")
         wait.announced |= waiting.parts
@@ -105,9 +105,9 @@ def follow(
             deadline = now + timeout
         if now >= deadline:
             message = f"{name} is not finished after {timeout:g} s; it waits for {waiting.text}"
-            raise NotFollowed(message, hint="`vault-bridge status` shows its progress")
-        memory = remember(resolved, memory, world, (), now)
-        time.sleep(LOOK)
+            raise RequestTimedOut(message, hint="`vault-bridge status` shows its progress")
+        memory = next_memory(resolved, memory, world, (), now)
+        time.sleep(SWARM_POLL_INTERVAL)
 
 
 def _is_advancing(plan: Plan, name: str) -> bool:
@@ -120,17 +120,23 @@ def _is_advancing(plan: Plan, name: str) -> bool:
 
 
 def _unmirrored(
-    expected: Sequence[Expected], instance: str, view: SwarmView, plan: Plan, holder: Holder | None
-) -> Awaited | None:
-    """Return the first expected version that the swarm lacks. Raises ``NotFollowed``."""
+    expected: Sequence[ExpectedVersion],
+    instance: str,
+    view: SwarmView,
+    plan: Plan,
+    holder: LeaderLeaseHolder | None,
+) -> PendingWork | None:
+    """Return the first expected version that the swarm lacks. Raises ``RequestTimedOut``."""
     for each in expected:
-        if not each.is_ahead_of(view.mirrors_of(instance, each.secret)):
+        if not each.is_newer_than_all(view.versions_of(instance, each.secret)):
             continue
         text = f"version {each.version} of {each.secret}"
         if cause := each.why_unusable(view, holder.seen if holder else {}):
             hint = f"`vault-bridge status {each.secret}` gives the next steps"
-            raise NotFollowed(f"{text} is not mirrored: {cause}", hint=hint)
-        return Awaited(text, frozenset({text})).held_up_by(next_held_by(each.secret, view, plan))
+            raise RequestTimedOut(f"{text} is not mirrored: {cause}", hint=hint)
+        return PendingWork(text, frozenset({text})).with_delay_reason(
+            why_next_credential_waits(each.secret, view, plan)
+        )
     return None
 
 
@@ -140,24 +146,24 @@ def _read_swarm(
     clock: Callable[[], float],
     deadline: float,
     notify: Callable[[str], object],
-) -> tuple[SwarmView, Holder | None]:
+) -> tuple[SwarmView, LeaderLeaseHolder | None]:
     """Return the swarm's view and the leader, retrying while the managers hold an election.
 
     Args:
         deadline: The time after which the swarm's error is raised in any case.
     """
-    deadline, notified = min(deadline, clock() + ELECTION), False
+    deadline, notified = min(deadline, clock() + SWARM_ELECTION_TIMEOUT), False
     while True:
         try:
-            view = look_at_swarm(swarm, desired.instance, clock(), rollout=desired.rollout)
-            return view, holder_of(swarm, desired.instance)
-        except NO_ANSWER as error:
+            view = read_swarm_view(swarm, desired.instance, clock(), rollout=desired.rollout)
+            return view, read_lease_holder(swarm, desired.instance)
+        except ELECTION_ERRORS as error:
             if clock() >= deadline:
                 raise
             if not notified:
                 notify(f"Waiting for the swarm: {error.message}.")
             notified = True
-            time.sleep(LOOK)
+            time.sleep(SWARM_POLL_INTERVAL)
 
 
 class _Wait:
@@ -169,7 +175,7 @@ class _Wait:
     """
 
     def __init__(
-        self, desired: Desired, name: str, until: Until, *, afresh: bool, since: float
+        self, desired: Desired, name: str, until: WaitUntil, *, afresh: bool, since: float
     ) -> None:
         self.since = since
         self.announced = frozenset[str]()
@@ -181,41 +187,45 @@ class _Wait:
 
     def remaining(
         self, request: OperatorRequest | None, plan: Plan, view: SwarmView, now: float
-    ) -> Awaited | None:
+    ) -> PendingWork | None:
         """Return the work that is still awaited; None once there is none."""
-        waiting = awaited(self._name, request, plan)
+        waiting = pending_work_of(self._name, request, plan)
         if waiting:
             self._busy_at = now
             return waiting
-        versions = view.mirrors_of(self._instance, self._name)
-        if self._until == Until.ENDED:
-            return unended(versions, view)
-        return maybe_due(versions) if self._afresh and now - self._busy_at < QUIET else None
+        versions = view.versions_of(self._instance, self._name)
+        if self._until == WaitUntil.ENDED:
+            return pending_revocations(versions, view)
+        return (
+            pending_next_credential(versions)
+            if self._afresh and now - self._busy_at < ISSUE_WAIT_SECONDS
+            else None
+        )
 
-    def explained(
+    def with_cause_of_delay(
         self,
-        waiting: Awaited,
+        waiting: PendingWork,
         request: OperatorRequest | None,
         plan: Plan,
         world: World,
-        holder: Holder | None,
-    ) -> Awaited:
+        holder: LeaderLeaseHolder | None,
+    ) -> PendingWork:
         """Return the awaited work together with the cause of its delay.
 
         Raises:
             NotFollowed: No bridge is running, nor has one taken over.
         """
         view, now = world.swarm, world.vault.as_of
-        unreadable = holder.seen if holder and holder.holds(now) else None
+        unreadable = holder.seen if holder and holder.is_unexpired(now) else None
         self._led_at = self._led_at if unreadable is None else now
-        if now - self._led_at > TTL:  # until then another bridge may take over
+        if now - self._led_at > LEADER_LEASE_TTL:  # until then another bridge may take over
             message = f"no bridge is running, and {self._name or 'this'} waits for {waiting.text}"
-            raise NotFollowed(message, hint=BY_SYNC)
-        versions = view.mirrors_of(self._instance, self._name)
-        cause = obstacle(self._name, request, versions, view, unreadable or {}, plan)
+            raise RequestTimedOut(message, hint=SYNC_WILL_DO_IT)
+        versions = view.versions_of(self._instance, self._name)
+        cause = why_request_waits(self._name, request, versions, view, unreadable or {}, plan)
         if self._afresh and not cause:
-            cause = next_held_by(self._name, view, plan)
-        return waiting.held_up_by(cause)
+            cause = why_next_credential_waits(self._name, view, plan)
+        return waiting.with_delay_reason(cause)
 
 
 def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
@@ -224,9 +234,14 @@ def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
     Raises:
         WishRefused: The bridge refused the request.
     """
-    resumed = (n for n, pending in view.wishes.items() if pending.do == Do.RESUME)
+    resumed = (n for n, pending in view.wishes.items() if pending.do == RequestCommand.RESUME)
     request = view.wishes.get(name or next(resumed, ""))
     if request and request.refused:
         hint = f"`vault-bridge status {name}` gives the next steps" if name else ""
-        raise WishRefused(f"{request.do} of {name}: {request.refused}", hint=hint)
+        raise RequestRefused(f"{request.do} of {name}: {request.refused}", hint=hint)
     return request
+
+
+# Former names, which are released.
+NotFollowed = RequestTimedOut
+follow = wait_for_request

@@ -12,19 +12,19 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from bridge.decide.commands.requested import path_of
+from bridge.decide.commands.requested_version import rotation_path_of
 from bridge.errors import LoginRefused, SwarmError, VaultError, VaultUnreachable
-from bridge.leader.lease import holder_of
+from bridge.leader.lease import read_lease_holder
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
 from bridge.model.stored.state_size import StateFull, shortened
 from bridge.model.stored.vault_reads import READ, FreshPaths, VaultRead
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Source
 from bridge.operate.unchanged_writes import with_comparison
-from bridge.servers.label_writes import amend_state
+from bridge.servers.label_writes import update_existing_state
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -34,7 +34,7 @@ TIMEOUT = 15.0
 LONGEST_READ = 5.0
 """Seconds after which the leader begins no further path, so that renewals are not delayed."""
 
-ABANDONED = 3600.0
+ABANDONED_AFTER_SECONDS = 3600.0
 """Seconds after which the leader removes the label of a command that was killed."""
 
 _POLL = 0.1
@@ -50,7 +50,7 @@ def read_through_leader(
     sleep: Callable[[float], object] = time.sleep,
 ) -> FreshPaths:
     """Have the leader read the paths of some secrets now. Raises ``SwarmError``."""
-    holder = holder_of(swarm, instance)
+    holder = read_lease_holder(swarm, instance)
     if holder is None or not holder.leads(clock()):
         return FreshPaths(error="no bridge is running")
 
@@ -58,7 +58,7 @@ def read_through_leader(
     question = VaultRead(secrets=tuple(secrets), at=timestamp(clock()))
     deadline = clock() + TIMEOUT
     try:
-        if not amend_state(swarm, instance, {label: question.write()}, {}):
+        if not update_existing_state(swarm, instance, {label: question.write()}, {}):
             return FreshPaths(error="the state config is gone")
         while clock() < deadline:
             sleep(_POLL)
@@ -68,7 +68,7 @@ def read_through_leader(
         return FreshPaths(error=error.message)
     finally:
         with suppress(SwarmError):
-            amend_state(swarm, instance, {}, {label: None})
+            update_existing_state(swarm, instance, {}, {label: None})
     return FreshPaths(error=f"the bridge on {holder.host} did not answer within {TIMEOUT:g} s")
 
 
@@ -79,7 +79,7 @@ def _stored_answer(swarm: Swarm, instance: str, label: str) -> FreshPaths | None
     return stored.answer if stored else None
 
 
-def answer_commands(
+def serve_pending_reads(
     swarm: Swarm,
     desired: Desired,
     world: World,
@@ -95,7 +95,7 @@ def answer_commands(
     """
 
     def read_unless_hung(path: Source) -> KvDocument:
-        latest = world.vault.at(path)
+        latest = world.vault.result_for(path)
         if isinstance(latest, Unreadable) and (latest.hung or latest.retry_after):
             raise VaultUnreachable(latest.message, everywhere=latest.everywhere)
         return read(path)
@@ -108,12 +108,12 @@ def answer_commands(
                 servers = vault, swarm
                 answer = with_comparison(answer, question.secrets, desired, world.swarm, servers)
             put = {label: replace(question, answer=answer).write()}
-        elif clock() > moment(question.at) + ABANDONED:
+        elif clock() > parse_seconds(question.at) + ABANDONED_AFTER_SECONDS:
             put = {}
         else:
             continue
         with suppress(SwarmError):
-            amend_state(swarm, desired.instance, put, {label: question.read_from})
+            update_existing_state(swarm, desired.instance, put, {label: question.read_from})
 
 
 def read_paths(
@@ -127,7 +127,7 @@ def read_paths(
     Args:
         read: Reads one path's metadata. Raises ``VaultError``.
     """
-    path_by_name = {secret.name: path_of(secret) for secret in desired.secrets}
+    path_by_name = {secret.name: rotation_path_of(secret) for secret in desired.secrets}
     paths = dict.fromkeys(filter(None, map(path_by_name.get, secrets)))
     began = clock()
     documents: dict[Source, KvDocument] = {}

@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.commands.requested import ApprovalRequest
+from bridge.decide.commands.requested_version import ApprovalRequest
 from bridge.decide.commands.vault_requests import (
     BadRequest,
     VaultRequest,
     is_paused_since,
-    require_not_overtaken,
-    understand,
+    parse_request,
+    require_no_later_command,
 )
-from bridge.decide.inputs.inferred import without_vault
+from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.former_paths import retired_names
-from bridge.model.advice.spelling import Spelling
+from bridge.model.advice.spelling import RequestChannel
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.requests import Approval
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.vault_reads import FreshPaths
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
 from bridge.operate.fresh_read import read_paths
@@ -30,7 +30,7 @@ from bridge.servers.swarm import Swarm
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Origin:
+class RequestOrigin:
     """Where a request comes from.
 
     Attributes:
@@ -59,14 +59,14 @@ class VaultOperator(Operator):
         changes: The labels of the request, after ``carry_out``.
     """
 
-    _spelling = Spelling.VAULT
+    _spelling = RequestChannel.VAULT
 
     def __init__(
         self,
         swarm: Swarm,
         desired: Desired,
         view: SwarmView,
-        origin: Origin,
+        origin: RequestOrigin,
         clock: Callable[[], float],
     ) -> None:
         super().__init__(swarm, desired, by=origin.by, clock=clock, read_vault=self._read_paths)
@@ -75,18 +75,22 @@ class VaultOperator(Operator):
         self._only_version: int | None = None
         self.changes = LabelChanges()
 
-    def understand(self, fields: dict[str, object]) -> VaultRequest:
+    def parse_request(self, fields: dict[str, object]) -> VaultRequest:
         """Parse a version's fields. Raises ``BadRequest``."""
         names = {secret.name for secret in self._secrets(self._view)}
         names.update(version.secret for version in self._own_versions(""))
-        return understand(fields, sorted(names))
+        return parse_request(fields, sorted(names))
+
+    understand = parse_request  # released name
 
     def carry_out(self, request: VaultRequest) -> str:
         """Return the command's reply. Raises ``BadRequest``, and as the command does."""
         name, why = request.secret, request.reason
-        for each in (name, *request.more):
+        for each in (name, *request.other_secrets):
             part = replace(request, secret=each)
-            require_not_overtaken(part, self._origin.written, self._own_versions(each), self._view)
+            require_no_later_command(
+                part, self._origin.written, self._own_versions(each), self._view
+            )
         if request.command == "pause":
             # Without a reason, the later pause stays as it is, so no waiting `resume` can lift it.
             is_overtaken = is_paused_since(name, self._origin.written, self._view)
@@ -94,20 +98,20 @@ class VaultOperator(Operator):
         if request.command == "resume":
             return self.resume(name, why)
         if request.command == "retry":
-            return self.retry(name, why, more=request.more)
+            return self.retry(name, why, more=request.other_secrets)
         self._only_version = request.version
         return self.approve(
             name, why, all_waves=request.all_waves, outside_windows=request.outside_windows
         )
 
     def _own_versions(self, name: str) -> list[SecretVersion]:
-        own = (v for v in self._view.mirrors if v.instance == self._desired.instance)
+        own = (v for v in self._view.versions if v.instance == self._desired.instance)
         return [version for version in own if name in ("", version.secret)]
 
     # --- the version that an approval reaches ----------------------------------------------------
 
     def _read_paths(self, secrets: Sequence[str]) -> FreshPaths:
-        desired = without_vault(self._desired, self._view)
+        desired = resolve_without_vault(self._desired, self._view)
         return read_paths(desired, secrets, self._origin.read_versions, self._clock)
 
     def _approvals(
@@ -126,7 +130,7 @@ class VaultOperator(Operator):
 
     def _is_later(self, time: str) -> bool:
         try:
-            return instant(time) > instant(self._origin.written)
+            return parse_nanoseconds(time) > parse_nanoseconds(self._origin.written)
         except ValueError:
             return True  # nothing shows that it existed
 
@@ -143,3 +147,7 @@ class VaultOperator(Operator):
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+Origin = RequestOrigin

@@ -10,9 +10,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from bridge.model.configuration.desired import Content, Decode, Desired, DesiredSecret, Format
-from bridge.model.configuration.hand_made_names import is_of_another, match_name, owners_of
+from bridge.model.configuration.hand_made_names import (
+    belongs_to_other_entry,
+    entries_by_exact_name,
+    match_name,
+)
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.service import place_of
+from bridge.model.swarm.service import mount_path_of
 from bridge.model.swarm.view import SwarmView
 
 
@@ -57,13 +61,13 @@ def values_in_use(
     desired: Desired, view: SwarmView, node_names: Mapping[str, str], this_node: str, namespace: str
 ) -> Iterator[ValueInUse]:
     """Yield each file of the KV entries for which a service has a hand-made Docker secret."""
-    owners = owners_of(desired.secrets)
+    owners = entries_by_exact_name(desired.secrets)
     for secret in desired.secrets:
         if secret.kind != "kv":
             continue
         for file in secret.names:
             for docker in hand_made_in_use(secret, file, view):
-                if is_of_another(secret, docker.name, owners):
+                if belongs_to_other_entry(secret, docker.name, owners):
                     continue
                 files = sorted(task_files(docker, view, node_names))
                 files.sort(key=lambda each: each.node != this_node)
@@ -112,5 +116,5 @@ def task_files(
             if task.running and not task.lost and task.secret_ids == service.secret_ids:
                 node = node_names.get(task.node, task.node)
                 yield TaskFile(
-                    node, task.container, reference.uid or "0", place_of(reference.target)
+                    node, task.container, reference.uid or "0", mount_path_of(reference.target)
                 )

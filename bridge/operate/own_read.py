@@ -7,11 +7,11 @@ from contextlib import closing, suppress
 from functools import partial
 
 from bridge.config import Configuration
-from bridge.decide.inputs.inferred import without_vault
+from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.errors import BridgeError
-from bridge.leader.lease import holder_of
+from bridge.leader.lease import read_lease_holder
 from bridge.model.stored.vault_reads import FreshPaths
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.requests import read_versions
 from bridge.operate.fresh_read import read_paths, read_through_leader
 from bridge.operate.unchanged_writes import with_comparison
@@ -24,11 +24,11 @@ def read_even_without_leader(
 ) -> FreshPaths:
     """Have the leader read some paths; without one, try the configuration's own login."""
     instance = configuration.desired.instance
-    holder = holder_of(swarm, instance)
+    holder = read_lease_holder(swarm, instance)
     if holder and holder.leads(clock()):
         return read_through_leader(swarm, instance, clock, secrets)
-    view = look_at_swarm(swarm, instance, clock())
-    desired = without_vault(configuration.desired, view)
+    view = read_swarm_view(swarm, instance, clock())
+    desired = resolve_without_vault(configuration.desired, view)
     # This host may lack the bridge's credential, and the command must work without it.
     with suppress(BridgeError), closing(Vault(configuration.settings.vault)) as vault:
         fresh = read_paths(desired, secrets, partial(read_versions, vault), clock)

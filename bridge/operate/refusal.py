@@ -3,7 +3,7 @@
 from bridge.errors import BridgeError, Exit
 
 
-class WishRefused(BridgeError):
+class RequestRefused(BridgeError):
     """An operator's request cannot be carried out."""
 
     exit_code = Exit.HELD

@@ -13,54 +13,59 @@ from dataclasses import replace
 from typing import Any
 
 from bridge import encode
-from bridge.decide.commands.expected import Expected
-from bridge.decide.commands.requested import (
+from bridge.decide.commands.expected_version import ExpectedVersion
+from bridge.decide.commands.requested_version import (
     ApprovalRequest,
     NotApproved,
-    path_of,
-    with_deletions,
+    rotation_path_of,
+    with_unpolled_deletions,
 )
-from bridge.decide.inputs.inferred import without_vault
+from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.trees import tree_of
-from bridge.decide.versions.approvals import with_earlier
-from bridge.decide.versions.cautions import cautions, resumption, way_back, what_is_retried
-from bridge.decide.versions.commands import (
-    joined,
-    lifted,
+from bridge.decide.versions.approvals import merge_with_earlier_approval
+from bridge.decide.versions.command_messages import (
+    command_warnings,
+    describe_retry,
+    describe_rollback,
+    resume_effect,
 )
-from bridge.decide.versions.content_change import cannot_resync
-from bridge.decide.versions.damaged import awaiting_approval
-from bridge.decide.versions.kept_out import unmirrored_writes
+from bridge.decide.versions.commands import (
+    merge_with_pending,
+    quarantines_lifted_by,
+)
+from bridge.decide.versions.content_change import why_resync_is_impossible
+from bridge.decide.versions.damaged import damage_awaiting_approval
+from bridge.decide.versions.late_writes import unmirrored_writes
 from bridge.errors import BridgeError, Exit
-from bridge.leader.lease import holder_of
-from bridge.model.advice.spelling import Spelling
+from bridge.leader.lease import read_lease_holder
+from bridge.model.advice.spelling import RequestChannel
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.configuration.window import opening_of
-from bridge.model.cycle.leadership import Holder
+from bridge.model.configuration.window import next_window_opening
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.stored.requests import (
     APPROVED,
-    WISH,
-    Adopted,
+    REQUEST_PREFIX,
+    AdoptionMatch,
     Approval,
-    Do,
     OperatorRequest,
     Pause,
+    RequestCommand,
     pause_label,
     pause_of,
     resumed_label,
 )
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.state_size import MAX_REASON, shortened
+from bridge.model.stored.state_size import MAX_REASON_LENGTH, shortened
 from bridge.model.stored.vault_reads import FreshPaths
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.suggestions import nearest
-from bridge.model.text.times import exact_timestamp, moment, timestamp
+from bridge.model.text.suggestions import closest_name
+from bridge.model.text.times import exact_timestamp, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.source import Ending, Identity, Source
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.operate.refusal import WishRefused as WishRefused  # noqa: PLC0414 - a released path
-from bridge.operate.rollback import refusal_to_guess, with_target, with_target_if_newer
+from bridge.model.versions.source import Identity, InvalidatedBy, Source
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.operate.refusal import RequestRefused as RequestRefused  # noqa: PLC0414 - a released path
+from bridge.operate.rollback import uncertain_target_error, with_target, with_target_if_newer
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
@@ -69,9 +74,9 @@ _NO_BRIDGE = (
     "No bridge is running. Start one, for example with `vault-bridge deploy`, and it carries this"
     " out. To do without one, run `vault-bridge sync`."
 )
-BY_SYNC = "`vault-bridge sync` carries it out"
+SYNC_WILL_DO_IT = "`vault-bridge sync` carries it out"
 
-_LOST_HEAD = {AUDIT: AuditHead(lost=True).write()}
+_LOST_AUDIT_HEAD = {AUDIT: AuditHead(lost=True).write()}
 """Keeps the next leader from taking a recreated state config for that of a new installation."""
 
 _PAUSED_AFTER_LOSS = (
@@ -79,11 +84,11 @@ _PAUSED_AFTER_LOSS = (
     " {resume}, which lifts every pause."
 )
 
-_STAY = "`--to` with the version in use keeps a recent write out"
+_STAY_ON_VERSION_HINT = "`--to` with the version in use keeps a recent write out"
 
 _MAX_ACCOUNT = 256
 
-RECORDED = 7 * 86400.0
+RESUME_RECORDED_SECONDS = 7 * 86400.0
 """Seconds after which a bridge with evidence has surely recorded who lifted a pause."""
 
 
@@ -94,7 +99,7 @@ class NoSuchSecret(BridgeError):
 
 
 class ReasonTooLong(BridgeError):
-    """The reason of a request exceeds ``MAX_REASON``."""
+    """The reason of a request exceeds ``MAX_REASON_LENGTH``."""
 
     exit_code = Exit.USAGE
 
@@ -112,7 +117,7 @@ class Operator:
         has_requested: Whether it has stored a request that a bridge has yet to carry out.
     """
 
-    _spelling = Spelling.SHELL
+    _spelling = RequestChannel.SHELL
 
     def __init__(
         self,
@@ -130,7 +135,7 @@ class Operator:
         self._clock = clock or Clock()
         self._read_began = 0.0
         self.has_requested = False
-        self.expected: list[Expected] = []
+        self.expected: list[ExpectedVersion] = []
 
     def pause(self, name: str, why: str) -> str:
         """Hold the rollouts of a secret, or of all secrets if no name is given.
@@ -146,10 +151,14 @@ class Operator:
         if before and before.at and not why:
             paused = encode.line(before.text)
             return f"{name or 'Everything'} is already {paused}; {resume_command} lifts the pause."
-        reason = _stored_reason(shortened(why, MAX_REASON), self._spelling)
+        reason = _stored_reason(shortened(why, MAX_REASON_LENGTH), self._spelling)
         pause = Pause(timestamp(self._clock()), reason, self._by)
         warnings = self._store(view, {pause_label(name): pause.write()}, [resumed_label(name)])
-        cut = f" The reason was cut to {MAX_REASON:,} characters." if len(why) > MAX_REASON else ""
+        cut = (
+            f" The reason was cut to {MAX_REASON_LENGTH:,} characters."
+            if len(why) > MAX_REASON_LENGTH
+            else ""
+        )
         message = f"The rolls of {name or 'all secrets'} are held until {resume_command}.{cut}"
         return "\n".join((message, *warnings))
 
@@ -158,30 +167,44 @@ class Operator:
         view = self._read_swarm()
         names = [name] if name else [secret.name for secret in self._secrets(view)]
         if not names:  # the rest of the configuration cannot be read
-            names = sorted({m.secret for m in view.mirrors if m.instance == self._desired.instance})
+            names = sorted(
+                {m.secret for m in view.versions if m.instance == self._desired.instance}
+            )
         if name and name not in view.pauses and (pause := view.pauses.get("")):
-            raise WishRefused(
+            raise RequestRefused(
                 f"{name} alone cannot be resumed, since all secrets are {encode.line(pause.text)}",
                 hint=f"{self._spelling.command('resume')} resumes all",
             )
-        request = self._request(Do.RESUME, why)
+        request = self._request(RequestCommand.RESUME, why)
         by_secret = {n: self._versions(view, n) for n in names}
-        effect = resumption(name, request, by_secret, view, spelling=self._spelling)
+        effect = resume_effect(name, request, by_secret, view, spelling=self._spelling)
         resumed_by = Pause(request.at, request.why, self._by).write()
         put = {resumed_label(n): resumed_by for n in effect.pauses}
-        put |= {f"{WISH}{n}": joined(request, view.wishes.get(n)).write() for n in effect.released}
+        put |= {
+            f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
+            for n in effect.released
+        }
         if view.has_lost_state(self._desired.instance):
-            put |= _LOST_HEAD
+            put |= _LOST_AUDIT_HEAD
         self._write(put, [*map(pause_label, effect.pauses), *self._outdated_resume_labels(view)])
         return self._reply(*effect.said) if effect.released else "\n".join(effect.said)
 
     def _outdated_resume_labels(self, view: SwarmView) -> list[str]:
-        """Return the labels that name who lifted a pause, once they are older than ``RECORDED``."""
-        since = self._clock() - RECORDED
-        return [resumed_label(name) for name, by in view.resumed.items() if moment(by.at) < since]
+        """Return the labels that name who lifted a pause, once they are old enough.
+
+        The limit is ``RESUME_RECORDED_SECONDS``.
+        """
+        since = self._clock() - RESUME_RECORDED_SECONDS
+        return [
+            resumed_label(name) for name, by in view.resumed.items() if parse_seconds(by.at) < since
+        ]
 
     def adopt(
-        self, found: Mapping[str, Iterable[Adopted]], why: str, *, restarts: Collection[str] = ()
+        self,
+        found: Mapping[str, Iterable[AdoptionMatch]],
+        why: str,
+        *,
+        restarts: Collection[str] = (),
     ) -> str:
         """Adopt hand-made Docker secrets, given by the name of the secret they are versions of.
 
@@ -193,7 +216,7 @@ class Operator:
         now = timestamp(self._clock())
         requests = {
             name: OperatorRequest(
-                do=Do.ADOPT,
+                do=RequestCommand.ADOPT,
                 at=now,
                 why=_stored_reason(why, self._spelling),
                 by=self._by,
@@ -201,7 +224,7 @@ class Operator:
             )
             for name, adopts in found.items()
         }
-        put = {f"{WISH}{name}": request.write() for name, request in requests.items()}
+        put = {f"{REQUEST_PREFIX}{name}": request.write() for name, request in requests.items()}
         warnings = self._store(self._read_swarm(), put)
         effect = "No service is restarted, so keep the present values valid."
         if restarts:
@@ -222,42 +245,44 @@ class Operator:
         Raises:
             WishRefused: There is no such version in the swarm, or none is usable.
         """
-        view, fresh = self._read_both(name)
+        view, fresh = self._read_vault_then_swarm(name)
         versions = self._versions(view, name)
         path = _kv_path(versions)
         document = fresh.documents.get(path) if path else None
-        versions = with_deletions(versions, document, self._clock())
+        versions = with_unpolled_deletions(versions, document, self._clock())
         unmirrored = unmirrored_writes(document, versions)
         is_unchecked = path is not None and document is None
         has_new_value = bool(unmirrored) and not fresh.is_unchanged
         pending = view.wishes.get(name)
 
-        until = self._kept_out_until(fresh, unmirrored, is_unchecked=is_unchecked)
-        request = self._request(Do.ROLLBACK, why, written_until=until)
+        until = self._excludes_writes_until(fresh, unmirrored, is_unchecked=is_unchecked)
+        request = self._request(RequestCommand.ROLLBACK, why, written_until=until)
         try:
             request, target = with_target(
                 request, name, to, versions, pending, vault_is_ahead=has_new_value
             )
-        except WishRefused as refusal:
+        except RequestRefused as refusal:
             if is_unchecked and self._read_vault and to is None:
-                hint = f"{refusal.hint}. {_not_read(name, fresh)}: {_STAY}"
-                raise WishRefused(refusal.message, hint=hint) from None
+                hint = f"{refusal.hint}. {_not_read(name, fresh)}: {_STAY_ON_VERSION_HINT}"
+                raise RequestRefused(refusal.message, hint=hint) from None
             raise
         if is_unchecked and to is None:
             if target.declared_unused and self._read_vault:
-                raise refusal_to_guess(target, versions, pending, _not_read(name, fresh))
+                raise uncertain_target_error(target, versions, pending, _not_read(name, fresh))
             request = with_target_if_newer(request, versions, pending)
 
-        lines = [way_back(name, request, versions, view)]
+        lines = [describe_rollback(name, request, versions, view)]
         if unmirrored:
             lines.append(f"Version {unmirrored[0].version}, which no service has, is set aside.")
         if is_unchecked and self._read_vault:
             lines.append(_unchecked_rollback_line(name, request, fresh))
         identity = target.identity
-        self.expected = [Expected(secret=name, version=identity.version, created=identity.created)]
+        self.expected = [
+            ExpectedVersion(secret=name, version=identity.version, created=identity.created)
+        ]
         return self._submit(name, request, versions, view, "\n".join(lines))
 
-    def _kept_out_until(
+    def _excludes_writes_until(
         self, fresh: FreshPaths, unmirrored: Sequence[Identity], *, is_unchecked: bool
     ) -> str | None:
         """Return ``OperatorRequest.written_until`` for a rollback."""
@@ -280,24 +305,29 @@ class Operator:
         view = self._read_swarm()
         by_secret = {each: self._versions(view, each) for each in (name, *more)}
         together = tuple(sorted(by_secret)) if len(by_secret) > 1 else ()
-        request = self._request(Do.RETRY, why, together=together)
+        request = self._request(RequestCommand.RETRY, why, together=together)
         lines = []
         for each, versions in by_secret.items():
             lines.append(self._effect_of_retry(each, versions, view))
-            lines += cautions(each, request, versions, view, spelling=self._spelling)
+            lines += command_warnings(each, request, versions, view, spelling=self._spelling)
         # One write, so that no cycle sees only some of them.
-        put = {f"{WISH}{n}": joined(request, view.wishes.get(n)).write() for n in by_secret}
+        put = {
+            f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
+            for n in by_secret
+        }
         return self._reply(*lines, *self._store(view, put))
 
     def _effect_of_retry(
         self, name: str, versions: Sequence[SecretVersion], view: SwarmView
     ) -> str:
-        """Describe the retry of one secret. Raises ``WishRefused`` if it has no effect."""
-        message = what_is_retried(name, versions, view)
+        """Describe the retry of one secret. Raises ``RequestRefused`` if it has no effect."""
+        message = describe_retry(name, versions, view)
         if not message:
-            rolled_back = any(lifted(version, Do.RESUME) for version in versions)
+            rolled_back = any(
+                quarantines_lifted_by(version, RequestCommand.RESUME) for version in versions
+            )
             resume = self._spelling.command("resume", name)
-            raise WishRefused(
+            raise RequestRefused(
                 f"no version of {name} is set aside for having failed",
                 hint=f"{resume} undoes the rollback" if rolled_back else "",
             )
@@ -321,15 +351,19 @@ class Operator:
         if first and pause:
             paused = encode.line(pause.text)
             message = f"{name} is {paused}: nothing would replace the revoked credential"
-            raise WishRefused(message, hint=f"run {self._spelling.resume(name, view.pauses)} first")
+            raise RequestRefused(
+                message, hint=f"run {self._spelling.resume(name, view.pauses)} first"
+            )
         if first and view.has_lost_state(self._desired.instance):
             message = "the state config is gone: nothing would replace the revoked credential"
-            raise WishRefused(message, hint="run `vault-bridge resume` first")
+            raise RequestRefused(message, hint="run `vault-bridge resume` first")
         newest = versions[0].identity.version if versions else 0
-        request = self._request(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
+        request = self._request(
+            RequestCommand.ROTATE, why, to=newest, at_once=at_once or first, first=first
+        )
         revocation = "; the current credentials will be revoked first" if first and newest else ""
         reply = f"A new credential of {name} will be issued{revocation}."
-        opening = opening_of(self._desired.rollout.windows, self._clock())
+        opening = next_window_opening(self._desired.rollout.windows, self._clock())
         if opening is not None and not first:
             reply += (
                 f" It waits for a window until {timestamp(opening)} (rollout.windows),"
@@ -348,14 +382,14 @@ class Operator:
         versions = self._versions(view, name)
         secret = next((secret for secret in self._secrets(view) if secret.name == name), None)
         if secret is None:
-            raise WishRefused(f"{name} is not in the configuration")
-        refusal = cannot_resync(secret)
+            raise RequestRefused(f"{name} is not in the configuration")
+        refusal = why_resync_is_impossible(secret)
         if refusal:
-            raise WishRefused(refusal)
+            raise RequestRefused(refusal)
         if versions and not versions[0].quarantined and versions[0].shape == secret.content.shape:
             return f"{versions[0].docker_name} has the configured content already: nothing changes."
         message = f"The current version of {name} will be recreated with the present configuration."
-        request = self._request(Do.RESYNC, why, shape=secret.content.shape)
+        request = self._request(RequestCommand.RESYNC, why, shape=secret.content.shape)
         return self._submit(name, request, versions, view, message)
 
     def approve(
@@ -375,14 +409,14 @@ class Operator:
         """
         is_plain = bool(name) and not (all_waves or outside_windows)
         if not is_plain:
-            self._require_something_to_pass(
+            self._require_waves_or_windows(
                 name, all_waves=all_waves, outside_windows=outside_windows
             )
-        view, fresh = self._read_both(name)
+        view, fresh = self._read_vault_then_swarm(name)
         # Without a limit it can mean nothing else, even if no poll has seen the value yet.
         is_for_damage = is_plain and self._desired.max_services is None
         if is_for_damage and not self._may_be_damaged(name, view, fresh):
-            self._require_something_to_pass(name, all_waves=False, outside_windows=False)
+            self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
         terms = Approval(
             version=0,
             created="",
@@ -394,89 +428,95 @@ class Operator:
             damaged=is_for_damage,
         )
         request = ApprovalRequest(
-            terms=terms, swarm=view, is_later=self._is_later, is_plain=is_plain
+            terms=terms, swarm=view, is_after_request=self._is_later, has_no_options=is_plain
         )
         approvals = self._approvals(name, request, fresh)
-        unchecked = self._unchecked(name, view, fresh, "a newer write there needs another approval")
+        unchecked = self._unread_path_warnings(
+            name, view, fresh, "a newer write there needs another approval"
+        )
         if not name:
             unchecked += self._damaged_lines(view)
         if not approvals:
-            raise self._nothing_waits(name, view, unchecked, outside_windows=outside_windows)
+            raise self._nothing_to_approve_error(
+                name, view, unchecked, outside_windows=outside_windows
+            )
         put = {f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()}
         warnings = self._store(view, put)
         lines = [
             _approved_line(n, approval, view, self._spelling) for n, approval in approvals.items()
         ]
         self.expected = [
-            Expected(secret=n, version=approval.version, created=approval.created)
+            ExpectedVersion(secret=n, version=approval.version, created=approval.created)
             for n, approval in approvals.items()
         ]
         return "\n".join((*lines, *unchecked, *warnings))
 
-    def _nothing_waits(
+    def _nothing_to_approve_error(
         self, name: str, view: SwarmView, unchecked: Sequence[str], *, outside_windows: bool
-    ) -> WishRefused:
+    ) -> RequestRefused:
         is_leased = any(s.name == name and s.leased for s in self._secrets(view))
         hint = "request a new credential first, by `rotate` or `lease.rotate_on`"
-        return WishRefused(
+        return RequestRefused(
             f"no version of {name or 'any secret'} waits for approval",
             hint=" ".join(unchecked) or (hint if is_leased and outside_windows else ""),
         )
 
     def _may_be_damaged(self, name: str, view: SwarmView, fresh: FreshPaths) -> bool:
         """Return whether a secret has a version that is held as damaged, or is yet to be read."""
-        versions = view.mirrors_of(self._desired.instance, name)
+        versions = view.versions_of(self._desired.instance, name)
         path = _kv_path(versions)
         document = fresh.documents.get(path) if path else None
-        return bool(awaiting_approval(name, view) or unmirrored_writes(document, versions))
+        return bool(damage_awaiting_approval(name, view) or unmirrored_writes(document, versions))
 
     def _damaged_lines(self, view: SwarmView) -> list[str]:
         return [
             f"{name} looks damaged, and needs {self._spelling.command('approve', name)}."
             for name in sorted(view.verdicts)
-            if awaiting_approval(name, view)
+            if damage_awaiting_approval(name, view)
         ]
 
-    def _require_something_to_pass(
+    def _require_waves_or_windows(
         self, name: str, *, all_waves: bool, outside_windows: bool
     ) -> None:
         has_windows = bool(self._desired.rollout.windows)
         for_waves = self._spelling.flag("all-waves")
         for_windows = self._spelling.flag("outside-windows")
         if outside_windows and not name:
-            raise WishRefused(f"{for_windows} is for one secret", hint="name it")
+            raise RequestRefused(f"{for_windows} is for one secret", hint="name it")
         if self._desired.max_services is not None or all_waves or (outside_windows and has_windows):
             return
         if not name and (damaged := self._damaged_lines(self._read_swarm())):
-            raise WishRefused("a damaged value is approved only by name", hint=" ".join(damaged))
+            raise RequestRefused("a damaged value is approved only by name", hint=" ".join(damaged))
         message = "nothing waits for approval: there is no `limits.max_services`"
         if outside_windows:
-            raise WishRefused(f"{message}, and no `rollout.windows`")
+            raise RequestRefused(f"{message}, and no `rollout.windows`")
         hint = f"{for_waves} is for services that wait for the waves before their own"
         if has_windows:
             hint += f", and {for_windows} for those that wait for a window"
-        raise WishRefused(message, hint=hint)
+        raise RequestRefused(message, hint=hint)
 
     def _approvals(
         self, name: str, request: ApprovalRequest, fresh: FreshPaths
     ) -> dict[str, Approval]:
-        """Return the approvals of one secret, or of all. Raises ``WishRefused`` only for one."""
+        """Return the approvals of one secret, or of all. Raises ``RequestRefused`` only for one."""
         view = request.swarm
-        secrets = {secret.name: secret for secret in self._concerned(name, view)}
+        secrets = {secret.name: secret for secret in self._secrets_concerned(name, view)}
         approvals = {}
         for each in secrets or filter(None, [name]):
             secret = secrets.get(each)
             result = request.resolve(secret, self._versions(view, each), _document(secret, fresh))
             if isinstance(result, Approval):
-                approvals[each] = with_earlier(result, view.approvals.get(each))
+                approvals[each] = merge_with_earlier_approval(result, view.approvals.get(each))
             elif isinstance(result, NotApproved) and name:
-                raise WishRefused(result.message, hint=result.hint)
+                raise RequestRefused(result.message, hint=result.hint)
         return approvals
 
-    def _unchecked(self, name: str, view: SwarmView, fresh: FreshPaths, effect: str) -> list[str]:
+    def _unread_path_warnings(
+        self, name: str, view: SwarmView, fresh: FreshPaths, effect: str
+    ) -> list[str]:
         """Return the warning about paths that were not read, if there are any."""
-        secrets = self._concerned(name, view)
-        names = [s.name for s in secrets if path_of(s) and _document(s, fresh) is None]
+        secrets = self._secrets_concerned(name, view)
+        names = [s.name for s in secrets if rotation_path_of(s) and _document(s, fresh) is None]
         if not (names and self._read_vault):
             return []
         subject = names[0] if len(names) == 1 else f"{len(names)} secrets"
@@ -487,20 +527,20 @@ class Operator:
         is_leased = any(secret.name == name and secret.leased for secret in self._desired.secrets)
         if is_leased or any(each.is_named for each in self.expected):
             return []  # the request has named its version, or the bridge issues it
-        view, fresh = self._read_both(name)
-        for secret in self._concerned(name, view):
+        view, fresh = self._read_vault_then_swarm(name)
+        for secret in self._secrets_concerned(name, view):
             document = fresh.documents.get(secret.source)
-            versions = view.mirrors_of(self._desired.instance, secret.name)
+            versions = view.versions_of(self._desired.instance, secret.name)
             for write in unmirrored_writes(document, versions)[:1]:
                 self.expected.append(
-                    Expected(
+                    ExpectedVersion(
                         secret=secret.name,
                         version=write.version,
                         created=write.created,
                         is_named=False,
                     )
                 )
-        return self._unchecked(name, view, fresh, "a newer write there is not awaited")
+        return self._unread_path_warnings(name, view, fresh, "a newer write there is not awaited")
 
     def forget(self, name: str, why: str) -> str:
         """Release a secret that is no longer in the configuration.
@@ -509,16 +549,18 @@ class Operator:
             WishRefused: It is in the configuration, or a service needs it from a tree.
         """
         if any(secret.name == name for secret in self._desired.secrets):
-            raise WishRefused(f"{name} is in the configuration: take it out there first")
+            raise RequestRefused(f"{name} is in the configuration: take it out there first")
         view = self._read_swarm()
-        request = self._request(Do.FORGET, why)
+        request = self._request(RequestCommand.FORGET, why)
         afterwards = replace(view, wishes={**view.wishes, name: request})
         if any(secret.name == name for secret in self._secrets(afterwards)):
-            raise WishRefused(f"services ask for {name} or refer to it: take it out of them first")
+            raise RequestRefused(
+                f"services ask for {name} or refer to it: take it out of them first"
+            )
         versions = self._versions(view, name)
         message = "\n".join(_effects_of_forget(name, versions, self._desired, view))
         holder = self._holder()
-        if holder and holder.leads(self._clock()) and not holder.goes_by(self._desired):
+        if holder and holder.leads(self._clock()) and not holder.has_configuration(self._desired):
             message += (
                 f"\nThe bridge on {holder.host} has another configuration, and refuses if {name} is"
                 " still in it: let it read the new one (SIGHUP), and repeat this."
@@ -527,13 +569,15 @@ class Operator:
 
     # --- the servers -----------------------------------------------------------------------------
 
-    def _read_both(self, name: str) -> tuple[SwarmView, FreshPaths]:
+    def _read_vault_then_swarm(self, name: str) -> tuple[SwarmView, FreshPaths]:
         """Read the paths of one secret, or of all, and then the swarm."""
         self._read_began = self._clock()
-        has_no_path = any(s.name == name and not path_of(s) for s in self._desired.secrets)
+        has_no_path = any(s.name == name and not rotation_path_of(s) for s in self._desired.secrets)
         if self._read_vault is None or has_no_path:
             return self._read_swarm(), FreshPaths()
-        names = [name] if name else [s.name for s in self._concerned("", self._read_swarm())]
+        names = (
+            [name] if name else [s.name for s in self._secrets_concerned("", self._read_swarm())]
+        )
         fresh = self._read_vault(names)
         return self._read_swarm(), fresh
 
@@ -542,9 +586,9 @@ class Operator:
 
         A time in the future only shows that Vault's clock is ahead.
         """
-        return self._read_began < moment(time) <= self._clock()
+        return self._read_began < parse_seconds(time) <= self._clock()
 
-    def _concerned(self, name: str, view: SwarmView) -> list[DesiredSecret]:
+    def _secrets_concerned(self, name: str, view: SwarmView) -> list[DesiredSecret]:
         """Return the secret with this name, or without one all that services have."""
         if name:
             return [secret for secret in self._secrets(view) if secret.name == name]
@@ -552,15 +596,17 @@ class Operator:
 
     def _read_swarm(self) -> SwarmView:
         desired = self._desired
-        return look_at_swarm(self._swarm, desired.instance, self._clock(), rollout=desired.rollout)
+        return read_swarm_view(
+            self._swarm, desired.instance, self._clock(), rollout=desired.rollout
+        )
 
-    def _holder(self) -> Holder | None:
+    def _holder(self) -> LeaderLeaseHolder | None:
         """Return the bridge that leads, or was the last to lead."""
-        return holder_of(self._swarm, self._desired.instance)
+        return read_lease_holder(self._swarm, self._desired.instance)
 
     def _secrets(self, view: SwarmView) -> tuple[DesiredSecret, ...]:
         """Return the configured secrets, and those of trees that are mirrored and used."""
-        return without_vault(self._desired, view).secrets
+        return resolve_without_vault(self._desired, view).secrets
 
     def _versions(self, view: SwarmView, name: str) -> list[SecretVersion]:
         """Return the mirrored versions of a secret, newest first. Raises ``NoSuchSecret``."""
@@ -568,12 +614,12 @@ class Operator:
         configured = next((s for s in secrets if s.name == name), None)
         versions = [
             version
-            for version in view.mirrors_of(self._desired.instance, name)
+            for version in view.versions_of(self._desired.instance, name)
             if configured is None or version.identity.source == configured.source
         ]
         if configured is None and not versions:
             names = [secret.name for secret in secrets]
-            similar = nearest(re.sub(r"_v\d+$", "", name), names)
+            similar = closest_name(re.sub(r"_v\d+$", "", name), names)
             suggestion = f"did you mean {similar}? " if similar else ""
             listed = ", ".join(names) or "none"
             raise NoSuchSecret(
@@ -581,7 +627,7 @@ class Operator:
             )
         return versions
 
-    def _request(self, do: Do, why: str, **more: Any) -> OperatorRequest:
+    def _request(self, do: RequestCommand, why: str, **more: Any) -> OperatorRequest:
         return OperatorRequest(
             do=do,
             at=timestamp(self._clock()),
@@ -599,9 +645,11 @@ class Operator:
         message: str,
     ) -> str:
         """Write a request in place of a pending one; return the text to print, with cautions."""
-        put = {f"{WISH}{name}": joined(request, view.wishes.get(name)).write()}
+        put = {
+            f"{REQUEST_PREFIX}{name}": merge_with_pending(request, view.wishes.get(name)).write()
+        }
         warnings = self._store(view, put)
-        effects = cautions(name, request, versions, view, spelling=self._spelling)
+        effects = command_warnings(name, request, versions, view, spelling=self._spelling)
         return self._reply(message, *effects, *warnings)
 
     def _store(
@@ -617,7 +665,7 @@ class Operator:
             return ()
         # It is dated before the request, since only a later rollback overrides a pause.
         pause = Pause(timestamp(view.as_of), "the state config was lost", self._by)
-        self._write({pause_label(""): pause.write()} | _LOST_HEAD | put, drop)
+        self._write({pause_label(""): pause.write()} | _LOST_AUDIT_HEAD | put, drop)
         return (_PAUSED_AFTER_LOSS.format(resume=self._spelling.command("resume")),)
 
     def _reply(self, *lines: str) -> str:
@@ -629,7 +677,7 @@ class Operator:
 
     def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         write_state(self._swarm, self._desired.instance, put, dict.fromkeys(drop or []))
-        self.has_requested |= any(label.startswith(WISH) for label in put)
+        self.has_requested |= any(label.startswith(REQUEST_PREFIX) for label in put)
 
 
 def _kv_path(versions: Sequence[SecretVersion]) -> Source | None:
@@ -639,7 +687,7 @@ def _kv_path(versions: Sequence[SecretVersion]) -> Source | None:
 
 
 def _document(secret: DesiredSecret | None, fresh: FreshPaths) -> KvDocument | None:
-    path = path_of(secret) if secret else None
+    path = rotation_path_of(secret) if secret else None
     return fresh.documents.get(path) if path else None
 
 
@@ -662,11 +710,12 @@ def _unchecked_rollback_line(name: str, request: OperatorRequest, fresh: FreshPa
     return line
 
 
-def _stored_reason(why: str, spelling: Spelling) -> str:
+def _stored_reason(why: str, spelling: RequestChannel) -> str:
     """Return a reason to store, with ``?`` for invalid UTF-8. Raises ``ReasonTooLong``."""
-    if len(why) > MAX_REASON:
+    if len(why) > MAX_REASON_LENGTH:
         raise ReasonTooLong(
-            f"{spelling.reason} has {len(why):,} characters, and the limit is {MAX_REASON:,}",
+            f"{spelling.reason} has {len(why):,} characters, "
+            f"and the limit is {MAX_REASON_LENGTH:,}",
             hint="shorten it, or name a ticket. Nothing was requested",
         )
     return why.encode(errors="replace").decode()
@@ -688,7 +737,7 @@ def _effects_of_forget(
         source, leased = version.identity.source, version.leased
         if leased is None or leased.ended:
             continue
-        if source.ending == Ending.ROTATION and not view.is_shared(version.id):
+        if source.ending == InvalidatedBy.ROTATION and not view.is_credential_shared(version.id):
             rotate = encode.shell(
                 "vault", "write", "-f", f"{source.mount}/rotate-role/{leased.role}"
             )
@@ -698,9 +747,9 @@ def _effects_of_forget(
             yield f"The credential of {version.docker_name} stays valid until it expires."
 
 
-def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: Spelling) -> str:
+def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: RequestChannel) -> str:
     line = f"Version {approval.version} of {name} may be rolled"
-    verdict = awaiting_approval(name, view)
+    verdict = damage_awaiting_approval(name, view)
     if verdict and approval.covers(verdict.identity):
         line += f", although {encode.line(verdict.message)}"
     elif approval.damaged:
@@ -714,17 +763,21 @@ def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: Spe
 
 
 def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:
-    """Raise ``WishRefused`` unless the bridge issues the credentials, and can revoke if asked."""
+    """Raise ``RequestRefused`` unless the bridge issues the credentials and can revoke if asked."""
     if secret and secret.content.lease:
-        raise WishRefused(
+        raise RequestRefused(
             f"the bridge does not make the credentials of {name}",
             hint=f"run the pipeline that writes them to {secret.source}",
         )
     if secret is None or not secret.leased:
-        raise WishRefused(
+        raise RequestRefused(
             f"{name} is not a leased credential",
             hint="write a new version to its path in Vault: that is its rotation",
         )
     if revoke and not secret.source.revokes:
         hint = "set `revoke: true` for it and update the policy, or rotate without this option"
-        raise WishRefused(f"nothing of {name} is revoked", hint=hint)
+        raise RequestRefused(f"nothing of {name} is revoked", hint=hint)
+
+
+# Former names, which are released.
+WishRefused = RequestRefused

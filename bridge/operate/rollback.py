@@ -6,23 +6,23 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.decide.versions.commands import (
-    chosen,
+    advice_without_rollback_target,
+    default_rollback_target,
     destroyed_hint,
     destroyed_message,
-    former_of,
-    instead_of_former,
-    preceding,
-    to_option,
+    previous_sound_version,
+    requested_rollback_target,
+    to_option_value,
 )
 from bridge.decide.versions.rollback_targets import rollback_targets
-from bridge.decide.versions.withheld import Facts, Purpose
+from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import (
     OperatorRequest,
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Deletion
-from bridge.operate.refusal import WishRefused
+from bridge.operate.refusal import RequestRefused
 
 
 def with_target(
@@ -34,11 +34,11 @@ def with_target(
     *,
     vault_is_ahead: bool,
 ) -> tuple[OperatorRequest, SecretVersion]:
-    """Return the request with its target, and that version. Raises ``WishRefused``.
+    """Return the request with its target, and that version. Raises ``RequestRefused``.
 
     Args:
         to: As for ``Operator.rollback``.
-        vault_is_ahead: As for ``former_of``.
+        vault_is_ahead: As for ``default_rollback_target``.
     """
     if to is None:
         former = _rollback_target(name, versions, pending, vault_is_ahead=vault_is_ahead)
@@ -50,7 +50,7 @@ def with_target(
 
     target = _available_target(request, name, versions)
     if target.deletion and to is None:
-        raise WishRefused(_deletion_message(target), hint=_hint_after_deletion(target, versions))
+        raise RequestRefused(_deletion_message(target), hint=_hint_after_deletion(target, versions))
     if target.deletion:
         request = replace(request, deletion=target.deletion.value)
     return request, target
@@ -59,35 +59,39 @@ def with_target(
 def with_target_if_newer(
     request: OperatorRequest, versions: Sequence[SecretVersion], pending: OperatorRequest | None
 ) -> OperatorRequest:
-    """Let the leader correct a target that was chosen without Vault: see ``corrected_rollback``."""
-    target = former_of(versions, pending, vault_is_ahead=True)
+    """Let the leader correct a target that was chosen without Vault.
+
+    See ``retargeted_rollback``.
+    """
+    target = default_rollback_target(versions, pending, vault_is_ahead=True)
     if target is None or target.docker_name == request.secret:
         return request
     newest = versions[0]
     return replace(request, newest_known=newest.docker_name, target_if_newer=target.docker_name)
 
 
-def refusal_to_guess(
+def uncertain_target_error(
     target: SecretVersion,
     versions: Sequence[SecretVersion],
     pending: OperatorRequest | None,
     cause: str,
-) -> WishRefused:
+) -> RequestRefused:
     """Return the refusal of a default target that may be revoked, while Vault may be ahead."""
     message = (
-        f"{cause}, and {target.name.spelled()} was declared unused, so its value may be revoked."
+        f"{cause}, and {target.name.with_version_word()} was declared unused, "
+        "so its value may be revoked."
         " Nothing was requested"
     )
     hint = f"if that value is still valid, {_command(target, versions)} returns to it"
-    current = former_of(versions, pending, vault_is_ahead=True)
+    current = default_rollback_target(versions, pending, vault_is_ahead=True)
     if current and current != target:
-        stay = f"{_command(current, versions)} stays on {current.name.spelled()}"
+        stay = f"{_command(current, versions)} stays on {current.name.with_version_word()}"
         hint = f"{stay}, and keeps a recent write out; or, {hint}"
-    return WishRefused(message, hint=hint)
+    return RequestRefused(message, hint=hint)
 
 
 def _command(target: SecretVersion, versions: Sequence[SecretVersion]) -> str:
-    return f"`vault-bridge rollback {target.secret} --to {to_option(target, versions)}`"
+    return f"`vault-bridge rollback {target.secret} --to {to_option_value(target, versions)}`"
 
 
 def _available_target(
@@ -97,25 +101,28 @@ def _available_target(
     copies = [version for version in versions if version.identity.version == to]
     if not copies:
         available = ", ".join(str(version.name) for version in versions) or "none"
-        raise WishRefused(f"version {to} of {name} is not mirrored; there are: {available}")
-    if any(copy.leased and copy.leased.over for copy in copies):
-        raise WishRefused(
+        raise RequestRefused(f"version {to} of {name} is not mirrored; there are: {available}")
+    if any(copy.leased and copy.leased.is_retiring_or_invalid for copy in copies):
+        raise RequestRefused(
             f"{Reason.CREDENTIAL_ENDED}: the credential of v{to} of {name} is no longer valid",
             hint=f"`vault-bridge rotate {name}` makes a new credential",
         )
-    target = chosen(versions, request)
+    target = requested_rollback_target(versions, request)
     if target is None:
         message = f"version {to} of {name} was removed from the swarm"
-        raise WishRefused(message, hint=instead_of_former(name, versions[:1]))
+        raise RequestRefused(message, hint=advice_without_rollback_target(name, versions[:1]))
     return target
 
 
 def _version_number(docker_name: str, name: str, versions: Sequence[SecretVersion]) -> int:
-    """Return the version number of a Docker secret. Raises ``WishRefused`` if it is no version."""
+    """Return the version number of a Docker secret.
+
+    Raises ``RequestRefused`` if it is no version.
+    """
     named = next((version for version in versions if version.docker_name == docker_name), None)
     if named is None:
         available = ", ".join(version.docker_name for version in versions) or "none"
-        raise WishRefused(f"{docker_name} is no version of {name}; there are: {available}")
+        raise RequestRefused(f"{docker_name} is no version of {name}; there are: {available}")
     return named.identity.version
 
 
@@ -131,31 +138,32 @@ def _rollback_target(
     Raises:
         WishRefused: There is neither.
     """
-    target = former_of(versions, pending, vault_is_ahead=vault_is_ahead)
-    target = target or preceding(versions, pending, vault_is_ahead=vault_is_ahead)
+    target = default_rollback_target(versions, pending, vault_is_ahead=vault_is_ahead)
+    target = target or previous_sound_version(versions, pending, vault_is_ahead=vault_is_ahead)
     if target is None:
         message = f"there is no earlier version of {name} that can be used"
         if len(versions) > 1:
             message += " and has other content"
-        raise WishRefused(message, hint=instead_of_former(name, versions))
+        raise RequestRefused(message, hint=advice_without_rollback_target(name, versions))
     return target
 
 
 def _deletion_message(version: SecretVersion) -> str:
     if version.deletion == Deletion.DESTROYED:
         return destroyed_message(version)
-    return f"{version.name.spelled()} is deleted in Vault, and no earlier one is usable"
+    return f"{version.name.with_version_word()} is deleted in Vault, and no earlier one is usable"
 
 
 def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersion]) -> str:
     """Name an earlier version if there is one: the deleted one may have leaked."""
-    facts = Facts(is_former=True)
-    older = rollback_targets(versions, deleted, Purpose.COMMAND, lambda _: facts)
+    facts = VersionFacts(is_directly_previous=True)
+    older = rollback_targets(versions, deleted, HandoutPurpose.COMMAND, lambda _: facts)
     earlier = [version for version in older if version.declared_unused and not version.has_failed]
     if not earlier:
         return destroyed_hint(deleted)
     number = earlier[0].identity.version
     return (
-        f"{earlier[0].name.spelled()} was declared unused; if its value has not been revoked"
+        f"{earlier[0].name.with_version_word()} was declared unused; "
+        "if its value has not been revoked"
         f" since, `vault-bridge rollback {deleted.secret} --to {number}` returns to it"
     )

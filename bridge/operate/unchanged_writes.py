@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from bridge.apply.contents import holds
-from bridge.decide.versions.content_age import MOST_READS
-from bridge.decide.versions.kept_out import unmirrored_writes
+from bridge.apply.contents import has_content
+from bridge.decide.versions.content_age import MAX_EARLIER_READS
+from bridge.decide.versions.late_writes import unmirrored_writes
 from bridge.errors import ContentRefused, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.payload import render_files
-from bridge.model.stored.leased import held_by
+from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.vault_reads import FreshPaths
 from bridge.model.swarm.view import SwarmView
@@ -35,11 +35,11 @@ def with_comparison(
     secret = next((each for each in desired.secrets if [each.name] == list(names)), None)
     if secret is None:
         return fresh
-    own = view.mirrors_of(desired.instance, secret.name)
+    own = view.versions_of(desired.instance, secret.name)
     versions = [version for version in own if version.identity.source == secret.source]
     writes = unmirrored_writes(fresh.documents.get(secret.source), versions)
-    current = next((version for version in versions if not version.withdrawn), None)
-    if current is None or not 0 < len(writes) <= MOST_READS:
+    current = next((version for version in versions if not version.is_quarantined_for_all), None)
+    if current is None or not 0 < len(writes) <= MAX_EARLIER_READS:
         return fresh
     try:
         is_unchanged = all(_has_bytes_of(write, current, secret, servers) for write in writes)
@@ -55,5 +55,5 @@ def _has_bytes_of(
 ) -> bool:
     vault, swarm = servers
     stored = kind_of(write.source).read_version(vault, write)
-    fields, _ = held_by(stored or {}, secret.content.lease)
-    return holds(swarm, version.available, render_files(fields, secret.content))
+    fields, _ = split_content_and_lease(stored or {}, secret.content.lease)
+    return has_content(swarm, version.available_files, render_files(fields, secret.content))

@@ -12,7 +12,7 @@ from typing import Protocol
 from bridge.config import Configuration
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.runtime.logs import Log, where
+from bridge.runtime.logs import Log, describe_traceback
 
 
 class Sink(Protocol):
@@ -39,7 +39,7 @@ class Sink(Protocol):
 Outlet = Sink  # its released name
 
 
-class Publishing:
+class SinkDispatcher:
     """Passes each cycle to all sinks. An error in one affects neither the others nor the cycle.
 
     Args:
@@ -81,4 +81,8 @@ class Publishing:
         """Log a sink's failure once, until the sink works again."""
         if sink.name not in self._failing:
             self._failing.add(sink.name)
-            self._log.error(Event.OUTLET_FAILED, outlet=sink.name, error=where(error))
+            self._log.error(Event.OUTLET_FAILED, outlet=sink.name, error=describe_traceback(error))
+
+
+# Former names, which are released.
+Publishing = SinkDispatcher

@@ -24,7 +24,7 @@ class BadWebFile(BridgeError):
     exit_code = Exit.USAGE
 
 
-class Followed(Generic[_T]):
+class ReloadedFromFiles(Generic[_T]):
     """A value loaded from files, and reloaded when one of them changes.
 
     Args:
@@ -116,7 +116,7 @@ class Token:
             raise BadWebFile(f"{file} is empty", hint=_TOKEN_HINT)
         self._content = content
 
-    def admits(self, authorization: str) -> bool:
+    def accepts(self, authorization: str) -> bool:
         """Return whether a request's ``Authorization`` contains the token.
 
         The token follows ``Bearer``, or is the password of ``Basic`` with any user name, which
@@ -133,5 +133,11 @@ class Token:
             return False
         return hmac.compare_digest(credential, self._content)
 
+    admits = accepts  # released name
+
 
 _TOKEN_HINT = "it holds the token that each request must bring, see `http.token_file`"  # noqa: S105
+
+
+# Former names, which are released.
+Followed = ReloadedFromFiles

@@ -21,33 +21,33 @@ from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.report.notifications.problems import facts_of
-from bridge.report.notifications.routing import KNOWS_NOTHING, ReceiverState, messages_of
+from bridge.report.notifications.problems import cycle_facts
+from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, ReceiverState, messages_of
 from bridge.runtime.counters import Counters, Delivery
-from bridge.runtime.logs import Log, where
+from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.receiver import send
 
-WAITING = 100
+MAX_QUEUED_MESSAGES = 100
 """Maximum number of queued messages for one receiver; further messages are dropped."""
 
-LONGEST = 3600.0
+MAX_RETRY_SECONDS = 3600.0
 """Seconds for which a message is retried. After that, `status` is more useful.
 
 Each message is tried at least once. The time counts from when it was queued, so after an outage of
 days each old message does not block the queue for another hour, and only old messages are given up.
 """
 
-PAUSES = tenacity.wait_exponential_jitter(initial=1, max=300)
+RETRY_PAUSES = tenacity.wait_exponential_jitter(initial=1, max=300)
 """Backoff between two delivery attempts."""
 
-PARTING = 1.0
+SHUTDOWN_SEND_SECONDS = 1.0
 """Seconds allowed for sending the queued messages at shutdown."""
 
 Deliver = Callable[[Receiver, Message], object]
 """Sends one message, or raises ``NotDelivered``."""
 
 
-class Courier:
+class DeliveryQueue:
     """Delivers one receiver's messages in order, in a thread that starts with the first message.
 
     Args:
@@ -61,7 +61,7 @@ class Courier:
         counts: Counters[Delivery],
         log: Log,
         deliver: Deliver = send,
-        pauses: tenacity.wait.wait_base = PAUSES,
+        pauses: tenacity.wait.wait_base = RETRY_PAUSES,
         *,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -71,7 +71,7 @@ class Courier:
         self._deliver = deliver
         self._clock = clock
         self._retry_until = 0.0
-        self._queue: queue.Queue[tuple[Message, float] | None] = queue.Queue(WAITING)
+        self._queue: queue.Queue[tuple[Message, float] | None] = queue.Queue(MAX_QUEUED_MESSAGES)
         self._given_up = threading.Event()
         self._thread: threading.Thread | None = None
         self._dropping = False
@@ -85,7 +85,7 @@ class Courier:
             reraise=True,
         )
 
-    def post(self, message: Message) -> None:
+    def enqueue(self, message: Message) -> None:
         """Queue a message without blocking; drop it if the queue is full."""
         if self._thread is None:
             name = f"notify {self._receiver.url_file}"
@@ -99,18 +99,22 @@ class Courier:
                 self._log.warning(
                     Event.NOTIFICATIONS_DROPPED,
                     receiver=self._receiver.url_file,
-                    message=f"{WAITING} wait already",
+                    message=f"{MAX_QUEUED_MESSAGES} wait already",
                 )
             self._dropping = True
         else:
             self._dropping = False
 
-    def leave(self) -> None:
+    post = enqueue  # released name
+
+    def request_stop(self) -> None:
         """Tell the thread to exit once the queue is empty, or to give up if the queue is full."""
         try:
             self._queue.put_nowait(None)
         except queue.Full:
             self._given_up.set()
+
+    leave = request_stop  # released name
 
     def wait(self, seconds: float) -> None:
         """Wait for the thread to exit, then stop its retries; a request in flight is left alone."""
@@ -121,14 +125,16 @@ class Courier:
     def _run(self) -> None:
         while (item := self._queue.get()) is not None and not self._given_up.is_set():
             message, posted_at = item
-            self._retry_until = posted_at + LONGEST
+            self._retry_until = posted_at + MAX_RETRY_SECONDS
             try:
                 self._retrying(self._attempt_delivery, message)
                 self._counts.add(Delivery.DELIVERED)
             except Exception as error:  # noqa: BLE001 - the next message may still be delivered
                 self._counts.add(Delivery.GIVEN_UP)
                 is_expected = isinstance(error, NotDelivered)
-                error_message = str(error) if is_expected else f"unexpected error: {where(error)}"
+                error_message = (
+                    str(error) if is_expected else f"unexpected error: {describe_traceback(error)}"
+                )
                 self._log_failure(error_message)
 
     def _attempt_delivery(self, message: Message) -> None:
@@ -151,7 +157,7 @@ class Courier:
             )
 
 
-class Notifications:
+class NotificationSink:
     """The sink that notifies people of changes. Only the leader sends messages.
 
     Args:
@@ -167,36 +173,41 @@ class Notifications:
         self._counts = counts
         self._deliver = deliver
         self._instance = ""
-        self._couriers: dict[Receiver, Courier] = {}
+        self._delivery_queues: dict[Receiver, DeliveryQueue] = {}
         self._states: dict[Receiver, ReceiverState] = {}
 
     def configure(self, configuration: Configuration) -> None:
         """Apply a configuration; an unchanged receiver keeps its state."""
         self._instance = configuration.desired.instance
         receivers = configuration.settings.notify
-        for removed in self._couriers.keys() - set(receivers):
-            self._couriers.pop(removed).leave()
+        for removed in self._delivery_queues.keys() - set(receivers):
+            self._delivery_queues.pop(removed).request_stop()
             del self._states[removed]
         for receiver in receivers:
-            if receiver not in self._couriers:
-                courier = Courier(receiver, self._counts, self._log, self._deliver)
-                self._couriers[receiver] = courier
-                self._states[receiver] = KNOWS_NOTHING
+            if receiver not in self._delivery_queues:
+                delivery_queue = DeliveryQueue(receiver, self._counts, self._log, self._deliver)
+                self._delivery_queues[receiver] = delivery_queue
+                self._states[receiver] = INITIAL_RECEIVER_STATE
 
     def publish(self, report: CycleReport) -> None:
         """Queue the messages that a cycle causes for each receiver."""
-        if not self._couriers:
+        if not self._delivery_queues:
             return
-        facts = facts_of(report, self._instance)
-        for receiver, courier in self._couriers.items():
+        facts = cycle_facts(report, self._instance)
+        for receiver, delivery_queue in self._delivery_queues.items():
             messages, self._states[receiver] = messages_of(receiver, self._states[receiver], facts)
             for message in messages:
-                courier.post(message)
+                delivery_queue.enqueue(message)
 
     def close(self) -> None:
-        """Send the queued messages, waiting at most ``PARTING`` seconds."""
-        for courier in self._couriers.values():
-            courier.leave()
-        deadline = time.monotonic() + PARTING
-        for courier in self._couriers.values():
-            courier.wait(max(0.0, deadline - time.monotonic()))
+        """Send the queued messages, waiting at most ``SHUTDOWN_SEND_SECONDS`` seconds."""
+        for delivery_queue in self._delivery_queues.values():
+            delivery_queue.request_stop()
+        deadline = time.monotonic() + SHUTDOWN_SEND_SECONDS
+        for delivery_queue in self._delivery_queues.values():
+            delivery_queue.wait(max(0.0, deadline - time.monotonic()))
+
+
+# Former names, which are released.
+Courier = DeliveryQueue
+Notifications = NotificationSink

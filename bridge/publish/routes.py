@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bridge.report.http.answers import Page
+from bridge.report.http.answers import RouteHandler
 from bridge.report.http.probes import leader, livez, readyz, status
 from bridge.report.metrics.exporter import Metrics
 from bridge.report.page.render import status_page
 
-PUBLIC = frozenset(("/leader",))
+PUBLIC_PATHS = frozenset(("/leader",))
 """Paths that need no token, so that a load balancer need not hold it."""
 
 
-def pages(metrics: Metrics) -> Mapping[str, Page]:
+def route_handlers(metrics: Metrics) -> Mapping[str, RouteHandler]:
     """Return the handler for each path; no other path exists."""
     return {
         "/": status_page,
@@ -23,3 +23,7 @@ def pages(metrics: Metrics) -> Mapping[str, Page]:
         "/metrics": metrics.page,
         "/status.json": status,
     }
+
+
+# Former names, which are released.
+pages = route_handlers

@@ -17,18 +17,18 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.settings import HttpSettings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.runtime.logs import Log, where
+from bridge.runtime.logs import Log, describe_traceback
 
 if TYPE_CHECKING:
     from bridge.publish.web_server import WebServer
-    from bridge.report.http.answers import Answer, Page
+    from bridge.report.http.answers import HttpResponse, RouteHandler
     from bridge.report.metrics.exporter import Metrics
 
 
-RETRY = 5.0
+LISTEN_RETRY_SECONDS = 5.0
 """Seconds before retrying to listen, if the port is taken or a file is unusable."""
 
-END = 3.0
+THREAD_EXIT_TIMEOUT = 3.0
 """Seconds to wait for the server's thread to exit."""
 
 _CHALLENGES = (
@@ -43,7 +43,7 @@ _MISDIRECTED = (
 )
 
 
-class Web:
+class HttpSink:
     """Serves the bridge's pages over HTTP if ``http`` is configured; otherwise it does nothing.
 
     Args:
@@ -71,11 +71,11 @@ class Web:
         self.close()
         if settings is not None:
             # A bridge without `http` does not pay for these imports.
-            from bridge.publish.routes import pages  # noqa: PLC0415
+            from bridge.publish.routes import route_handlers  # noqa: PLC0415
             from bridge.report.metrics.exporter import Metrics  # noqa: PLC0415
 
             self._metrics = self._metrics or Metrics()
-            self._listener = _Listener(settings, self, pages(self._metrics), self._log)
+            self._listener = _Listener(settings, self, route_handlers(self._metrics), self._log)
 
     def publish(self, report: CycleReport) -> None:
         """Keep a cycle for later requests. Without a server it would only waste memory."""
@@ -96,23 +96,23 @@ class Web:
             self._listener.close()
             self._listener = None
 
-    def answer(self, page: Page, query: str = "", accept: str = "") -> Answer:
+    def answer(self, page: RouteHandler, query: str = "", accept: str = "") -> HttpResponse:
         """Call a page's handler with the bridge's current state.
 
         Args:
             query: The request's query string, without the ``?``.
             accept: The request's ``Accept`` header.
         """
-        from bridge.report.http.answers import Known  # noqa: PLC0415 - as above
+        from bridge.report.http.answers import BridgeState  # noqa: PLC0415 - as above
 
         configuration = self._configuration
         if configuration is None:
             raise AssertionError("nothing is asked before there is a configuration")
         report, leader_report = self._latest
-        vitals, age = self._heartbeat.look()
+        vitals, age = self._heartbeat.snapshot()
         if vitals.outage:
             leader_report = None  # its states and expiries no longer hold
-        bridge_state = Known(
+        bridge_state = BridgeState(
             now=time.time(),
             desired=configuration.desired,
             settings=configuration.settings,
@@ -120,7 +120,7 @@ class Web:
             age=age,
             report=report,
             seen=leader_report,
-            refused=self._heartbeat.refused,
+            refused=self._heartbeat.config_errors,
             query=query,
             accept=accept,
         )
@@ -131,7 +131,7 @@ class _Listener:
     """A thread that runs the server with fixed settings, and retries if it cannot listen."""
 
     def __init__(
-        self, settings: HttpSettings, web: Web, pages: Mapping[str, Page], log: Log
+        self, settings: HttpSettings, web: HttpSink, pages: Mapping[str, RouteHandler], log: Log
     ) -> None:
         self.settings = settings
         self._web = web
@@ -150,7 +150,7 @@ class _Listener:
         with self._lock:
             if self._server is not None:
                 self._server.stop()
-        self._thread.join(END)
+        self._thread.join(THREAD_EXIT_TIMEOUT)
 
     def _run(self) -> None:
         while not self._stopping.is_set():
@@ -159,41 +159,43 @@ class _Listener:
             except (OSError, BridgeError) as error:
                 self._log_failure(self._error_message(error))
             except Exception as error:  # noqa: BLE001 - rotations continue, and the loop retries
-                self._log_failure(f"unexpected error: {where(error)}")
-            self._stopping.wait(RETRY)
+                self._log_failure(f"unexpected error: {describe_traceback(error)}")
+            self._stopping.wait(LISTEN_RETRY_SECONDS)
 
     def _listen(self) -> None:
         """Serve until closed. Raises ``OSError`` or ``BridgeError`` if the server cannot start."""
-        from bridge.publish.http_files import Followed, Token, server_context  # noqa: PLC0415
-        from bridge.publish.routes import PUBLIC  # noqa: PLC0415
+        from bridge.publish.http_files import ReloadedFromFiles, Token, server_context  # noqa: PLC0415
+        from bridge.publish.routes import PUBLIC_PATHS  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
-        from bridge.report.http.answers import Answer  # noqa: PLC0415
+        from bridge.report.http.answers import HttpResponse  # noqa: PLC0415
 
         settings = self.settings
         tls_files = settings.cert_file, settings.key_file
         tls_context = (
-            Followed(tls_files, lambda: server_context(*tls_files), self._log)
+            ReloadedFromFiles(tls_files, lambda: server_context(*tls_files), self._log)
             if settings.cert_file
             else None
         )
         token_file = settings.token_file
         token = (
-            Followed((token_file,), lambda: Token(token_file), self._log) if token_file else None
+            ReloadedFromFiles((token_file,), lambda: Token(token_file), self._log)
+            if token_file
+            else None
         )
 
-        def respond(path: str, query: str, headers: Mapping[str, str]) -> Answer:
-            if token is None and not is_our_name(headers.get("host", ""), settings.host):
-                return Answer.of_text(_MISDIRECTED, 421)
+        def respond(path: str, query: str, headers: Mapping[str, str]) -> HttpResponse:
+            if token is None and not is_allowed_host(headers.get("host", ""), settings.host):
+                return HttpResponse.of_text(_MISDIRECTED, 421)
             if (
                 token
-                and path not in PUBLIC
-                and not token().admits(headers.get("authorization", ""))
+                and path not in PUBLIC_PATHS
+                and not token().accepts(headers.get("authorization", ""))
             ):
-                denied = Answer.of_text("a token is needed, see `http.token_file`", 401)
+                denied = HttpResponse.of_text("a token is needed, see `http.token_file`", 401)
                 return replace(denied, headers=_CHALLENGES)
             page = self._pages.get(path)
             if page is None:
-                return Answer.of_text("there is nothing here", 404)
+                return HttpResponse.of_text("there is nothing here", 404)
             return self._web.answer(page, query, headers.get("accept", ""))
 
         family, address = _resolve_address(settings.host, settings.port)
@@ -244,7 +246,7 @@ def _resolve_address(host: str, port: int) -> tuple[socket.AddressFamily, tuple[
 _ALL_INTERFACES = frozenset(("0.0.0.0", "::"))  # noqa: S104 - compared, and not listened on
 
 
-def is_our_name(host: str, listens_on: str) -> bool:
+def is_allowed_host(host: str, listens_on: str) -> bool:
     """Return whether a request may use this ``Host``, on a server that requires no token.
 
     This guards against DNS rebinding: a foreign site can point its own name at this machine, and
@@ -273,3 +275,8 @@ def _is_address(name: str) -> bool:
     except ValueError:
         return False
     return True
+
+
+# Former names, which are released.
+Web = HttpSink
+is_our_name = is_allowed_host

@@ -1,8 +1,8 @@
 """A small HTTP server in a thread of its own. Clients cannot block it, and it delays no cycle.
 
-1. At most ``PLACES`` connections are open. A new one replaces the oldest, so clients that send or
-   read nothing do not keep others out.
-2. No connection is open for longer than ``PATIENCE``, including its TLS handshake.
+1. At most ``MAX_OPEN_CONNECTIONS`` connections are open. A new one replaces the oldest, so clients
+   that send or read nothing do not keep others out.
+2. No connection is open for longer than ``CONNECTION_TIMEOUT``, including its TLS handshake.
 3. Each connection carries one request. Only ``GET`` and ``HEAD`` are answered, and no body is read.
 4. Responses are built one at a time, from values that the cycles have stored.
 
@@ -26,16 +26,16 @@ import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from bridge.model.reporting.events import Event
-from bridge.report.http.answers import Answer
-from bridge.runtime.logs import Log, where
+from bridge.report.http.answers import HttpResponse
+from bridge.runtime.logs import Log, describe_traceback
 
-PLACES = 64
+MAX_OPEN_CONNECTIONS = 64
 """Maximum number of open connections. A scrape holds one for a few milliseconds."""
 
-PATIENCE = 10.0
+CONNECTION_TIMEOUT = 10.0
 """Timeout of a connection in seconds, equal to Prometheus' default scrape timeout."""
 
-LONGEST_HEAD = 16 << 10
+MAX_HEADER_BYTES = 16 << 10
 """Maximum size of a request's line and headers, in bytes."""
 
 BACKLOG = 128
@@ -44,13 +44,13 @@ GRACE = 1.0
 
 _METHODS = ("GET", "HEAD")
 
-WORTH_PACKING = 1400
+MIN_BYTES_TO_COMPRESS = 1400
 """Minimum size in bytes for compression; a shorter body fits into one packet anyway."""
 
-Respond = Callable[[str, str, dict[str, str]], Answer]
+Respond = Callable[[str, str, dict[str, str]], HttpResponse]
 """Builds the response from a path, a query and the headers, whose names are in lower case."""
 
-Secure = Callable[[], ssl.SSLContext]
+TlsContextProvider = Callable[[], ssl.SSLContext]
 """Returns the TLS context for a new connection."""
 
 
@@ -59,7 +59,7 @@ class _ConnectionSlots:
 
     def __init__(self) -> None:
         self._open: dict[_Connection, asyncio.BaseTransport] = {}
-        self._limit = PLACES
+        self._limit = MAX_OPEN_CONNECTIONS
 
     def take(self, connection: _Connection, transport: asyncio.BaseTransport) -> None:
         """Register a new connection, and evict the oldest one if all slots are taken."""
@@ -88,14 +88,14 @@ class _Connection(H11Protocol):
     """uvicorn's connection, extended by a slot, a deadline and optional TLS."""
 
     slots: _ConnectionSlots
-    secure: Secure | None
+    secure: TlsContextProvider | None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._begun = False
         self._early_data = b""
         self._handshake: asyncio.Task[None] | None = None
         loop = asyncio.get_running_loop()
-        self._deadline = loop.call_later(PATIENCE, self.slots.abort, self)
+        self._deadline = loop.call_later(CONNECTION_TIMEOUT, self.slots.abort, self)
         self.slots.take(self, transport)
         if self.secure is None:
             self._begin(transport)
@@ -103,7 +103,9 @@ class _Connection(H11Protocol):
             cast("asyncio.ReadTransport", transport).pause_reading()
             self._handshake = loop.create_task(self._start_tls(transport, self.secure))
 
-    async def _start_tls(self, transport: asyncio.BaseTransport, secure: Secure) -> None:
+    async def _start_tls(
+        self, transport: asyncio.BaseTransport, secure: TlsContextProvider
+    ) -> None:
         """Start HTTP after the handshake. A failed handshake closes the connection silently."""
         try:
             secured = await asyncio.get_running_loop().start_tls(
@@ -168,7 +170,7 @@ class WebServer:
         log: A structlog logger.
     """
 
-    def __init__(self, respond: Respond, secure: Secure | None, log: Log) -> None:
+    def __init__(self, respond: Respond, secure: TlsContextProvider | None, log: Log) -> None:
         self._respond = respond
         self._secure = secure
         self._log = log
@@ -204,7 +206,7 @@ class WebServer:
             server_header=False,
             date_header=False,
             backlog=BACKLOG,
-            h11_max_incomplete_event_size=LONGEST_HEAD,
+            h11_max_incomplete_event_size=MAX_HEADER_BYTES,
             timeout_graceful_shutdown=int(GRACE),
         )
         server = _Server(config, slots)
@@ -227,7 +229,7 @@ class WebServer:
             self._log_error(Event.HTTP_SERVER_FAILED, error)
 
     def _log_error(self, event: str, error: Exception, **fields: str) -> None:
-        location = where(error)
+        location = describe_traceback(error)
         if location != self._logged_error:
             self._logged_error = location
             self._log.error(event, error=location, **fields)
@@ -256,24 +258,24 @@ class WebServer:
         body = b"" if method == "HEAD" else answer.body
         await send({"type": "http.response.body", "body": body})
 
-    def _route(self, method: str, path: str, query: str, headers: dict[str, str]) -> Answer:
+    def _route(self, method: str, path: str, query: str, headers: dict[str, str]) -> HttpResponse:
         if method not in _METHODS:
-            refused = Answer.of_text("only GET and HEAD are answered", 405)
+            refused = HttpResponse.of_text("only GET and HEAD are answered", 405)
             return replace(refused, headers=(("allow", ", ".join(_METHODS)),))
         if headers.get("content-length", "0") != "0" or "transfer-encoding" in headers:
-            return Answer.of_text("no body is read", 413)
+            return HttpResponse.of_text("no body is read", 413)
         try:
             return self._respond(path, query, headers)
         except Exception as error:  # noqa: BLE001 - one failing page must not stop the server
             self._log_error(Event.HTTP_PAGE_FAILED, error, path=path[:80])
-            return Answer.of_text("this page cannot be made, the log has the place", 500)
+            return HttpResponse.of_text("this page cannot be made, the log has the place", 500)
 
 
-def _compressed(answer: Answer, headers: Mapping[str, str]) -> Answer:
+def _compressed(answer: HttpResponse, headers: Mapping[str, str]) -> HttpResponse:
     """Compress a long text response if the client accepts gzip; pages are very repetitive."""
     accepts_gzip = "gzip" in headers.get("accept-encoding", "")
     is_text = answer.content_type.startswith(("text/", "application/json"))
-    if not accepts_gzip or not is_text or len(answer.body) < WORTH_PACKING:
+    if not accepts_gzip or not is_text or len(answer.body) < MIN_BYTES_TO_COMPRESS:
         return answer
     gzip_headers = (("content-encoding", "gzip"), ("vary", "accept-encoding"))
     body = gzip.compress(answer.body, compresslevel=3)

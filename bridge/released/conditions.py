@@ -6,29 +6,38 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.deadlines import deadlines_of
-from bridge.decide.credentials.expiry import alarms_of
+from bridge.decide.credentials.deadlines import credential_deadlines
+from bridge.decide.credentials.expiry import plan_expiry_alarms
 from bridge.decide.credentials.stage import Generation
 from bridge.decide.decision import Decision
-from bridge.decide.rollout.judging.records import changed_at
+from bridge.decide.rollout.judging.records import last_rollout_event_at
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.status.conditions import build_condition, last_change
+from bridge.decide.status.conditions import build_condition, last_change_at
 from bridge.decide.status.findings import findings_of
 from bridge.decide.status.plain_messages import with_plain_message
-from bridge.decide.status.refusals import obstructing_refusal, refusal_hold, stored_revocation_holds
+from bridge.decide.status.refusals import (
+    refusal_blocking_next_version,
+    refusal_hold,
+    stored_revocation_holds,
+)
 from bridge.decide.status.services import service_condition, task_counts
-from bridge.decide.status.subject import Subject, User, users_of, users_without
-from bridge.decide.versions.target import Target
+from bridge.decide.status.status_row import (
+    ServiceOfSecret,
+    StatusRow,
+    services_of_secret,
+    unserved_services,
+)
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import NOT_CONFIGURED, Reason, State
-from bridge.model.stored.verdicts import Refusal
+from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.view import SwarmView, grouped
 
 
 def condition_of(
-    target: Target,
+    target: SecretTarget,
     rollouts: Iterable[ServiceRollout],
     context: Context,
     without: Iterable[ServiceCondition],
@@ -37,24 +46,28 @@ def condition_of(
     """Return one secret's condition, with ``notice`` if it is otherwise synced."""
     name = target.secret.name
     bound = (rollout for rollout in rollouts if name in rollout.bindings)
-    users = users_of(target, bound, (_as_user(name, service) for service in without))
+    users = services_of_secret(target, bound, (_as_user(name, service) for service in without))
     reported = [notice.as_finding(Rank.CONTENT_CHANGED, State.SYNCED)] if notice else []
-    return _condition(Subject(name=name, target=target, users=users, reported=reported), context)
+    return _condition(
+        StatusRow(name=name, target=target, services=users, non_rollout_findings=reported), context
+    )
 
 
-def _as_user(secret: str, service: ServiceCondition) -> User:
+def _as_user(secret: str, service: ServiceCondition) -> ServiceOfSecret:
     hold = Hold(secret=secret, service=service.name, reason=service.reason, message=service.message)
     finding = hold.as_finding(Rank.CHANGE_HELD, service.state)
-    return User(service.name, service.version, service.asked_by, [finding])
+    return ServiceOfSecret(service.name, service.version, service.asked_by, [finding])
 
 
-def _condition(subject: Subject, context: Context) -> Condition:
+def _condition(subject: StatusRow, context: Context) -> Condition:
     return build_condition(subject, findings_of(subject, context), {}, context)
 
 
 def unmapped(context: Context) -> list[Condition]:
     """Return a condition for each secret that left the configuration and still has versions."""
-    return [_condition(Subject(name=name), context) for name in sorted(context.unmapped)]
+    return [
+        _condition(StatusRow(name=name), context) for name in sorted(context.unconfigured_versions)
+    ]
 
 
 def services_without(
@@ -62,7 +75,7 @@ def services_without(
 ) -> dict[str, Sequence[ServiceCondition]]:
     """Return the conditions of services that do not get a requested secret, by secret name."""
     by_secret: dict[str, Sequence[ServiceCondition]] = {}
-    for name, users in users_without(holds, context).items():
+    for name, users in unserved_services(holds, context).items():
         built = (service_condition(u, (), context.swarm, status=None, lost_tasks=()) for u in users)
         by_secret[name] = tuple(replace(condition, tasks=None) for condition in built)
     return by_secret
@@ -77,17 +90,19 @@ def with_standing(
     """Yield the conditions with their services' tasks and phases, and their last change."""
     phases = {name: status.phase for name, status in (rollouts or {}).items()}
     for condition in conditions:
-        versions = swarm.mirrors_of(instance, condition.name)
+        versions = swarm.versions_of(instance, condition.name)
         services = list(condition.services)
         for index, reported in enumerate(services):
             if service := swarm.service_by_name.get(reported.name):
                 services[index] = replace(
                     reported,
                     tasks=task_counts(service, versions, swarm),
-                    changed=changed_at(service, versions),
+                    changed=last_rollout_event_at(service, versions),
                     phase=phases.get(service.name),
                 )
-        yield replace(condition, services=tuple(services), changed=last_change(services, versions))
+        yield replace(
+            condition, services=tuple(services), changed=last_change_at(services, versions)
+        )
 
 
 def show_refusals(
@@ -99,7 +114,7 @@ def show_refusals(
     held = {hold.secret for hold in holds if not hold.waits}
     unrevoked = {h.secret: h for h in (*holds, *new_holds) if h.reason == Reason.REVOCATION_FAILED}
     for condition in conditions:
-        refusal = obstructing_refusal(condition.name, swarm)
+        refusal = refusal_blocking_next_version(condition.name, swarm)
         unknown = inferred and condition.vault_version is None
         if refusal is None or not (unknown or condition.state == State.ROLLING):
             shown.append(_with_unrevoked(condition, unrevoked.get(condition.name)))
@@ -161,7 +176,7 @@ def _with_unrevoked(condition: Condition, hold: Hold | None) -> Condition:
     return condition
 
 
-def _with_refusal(condition: Condition, refusal: Refusal) -> Condition:
+def _with_refusal(condition: Condition, refusal: RefusedWrite) -> Condition:
     """Report a secret as held, and also the services whose update a server refuses."""
     services = list(condition.services)
     for index, service in enumerate(services):
@@ -182,7 +197,7 @@ def expiry_alarms(
     generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
 ) -> Decision:
     """Return an alarm for each service that the cycle's other decisions leave in danger."""
-    return alarms_of(deadlines_of(generations, decided, context), decided, context)
+    return plan_expiry_alarms(credential_deadlines(generations, decided, context), decided, context)
 
 
 def no_secrets(

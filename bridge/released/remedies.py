@@ -6,17 +6,17 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from bridge.decide.rollout.binding.rollback import undo_steps
+from bridge.decide.rollout.binding.rollback import steps_to_undo_rollback
 from bridge.decide.services.unstarted import block_reason, steps_for_error
-from bridge.decide.versions.target import Target
-from bridge.model.advice.spelling import Spelling
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.advice.sentences import format_steps
+from bridge.model.advice.spelling import RequestChannel
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Pause
-from bridge.model.swarm.service import STACK, Service
+from bridge.model.swarm.service import STACK_LABEL, Service
 from bridge.report.next_step import next_step
 from bridge.report.remedies import remedy
 from bridge.setup.advice import Json
@@ -68,18 +68,18 @@ def remedies_of(
 
 def remedy_of(condition: Condition) -> str:
     """Return the remedy for a secret's innermost cause; ``next_step`` adds pause and deadline."""
-    return next_step(replace(condition, pause=None, deadline=None, lost=False))
+    return next_step(replace(condition, pause=None, deadline=None, has_lost_credential=False))
 
 
 def how_it_comes(secret: DesiredSecret) -> str:
     """Say how services get the content that is configured now."""
     steps = (step for step in USUAL_STEPS[Reason.CONTENT_CHANGED] if step.applies_to(secret.kind))
-    return in_words(steps, secret.name)
+    return format_steps(steps, secret.name)
 
 
 def way_to_resume(name: str, pauses: Mapping[str, Pause]) -> str:
     """Return the command that resumes a secret, for a shell."""
-    return Spelling.SHELL.resume(name, pauses).strip("`")
+    return RequestChannel.SHELL.resume(name, pauses).strip("`")
 
 
 def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...]]:
@@ -89,7 +89,7 @@ def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...
     next deploy will write these references again.
     """
     spec = service["Spec"]
-    stack = (spec.get("Labels") or {}).get(STACK, "")
+    stack = (spec.get("Labels") or {}).get(STACK_LABEL, "")
     container = spec["TaskTemplate"].get("ContainerSpec") or {}
     referenced = (ref["SecretName"] for ref in container.get("Secrets") or ())
     return stack, tuple(name for name in referenced if name in names)
@@ -98,7 +98,8 @@ def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...
 def in_request_terms(text: str) -> str:
     """Rewrite the commands and flags that a text advises as the fields of a request.
 
-    It stays for other programs. It would also rewrite a quoted reason, so replies use ``Spelling``.
+    It stays for other programs. It would also rewrite a quoted reason, so replies use
+    ``RequestChannel``.
     """
     text = _COMMAND.sub(lambda m: f"`command={m[1]}" + (f" secret={m[2]}`" if m[2] else "`"), text)
     text = _FLAG.sub(lambda m: f"`{m[1].replace('-', '_')}=true`", text)
@@ -108,11 +109,11 @@ def in_request_terms(text: str) -> str:
 def reason_of(service: Service, error: str) -> tuple[Reason, str]:
     """Return the reason and the remedy for the error of a task that did not start."""
     reason = block_reason(error)
-    return reason, in_words(
+    return reason, format_steps(
         steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name
     )
 
 
-def undo_advice(target: Target, service_id: str) -> str:
-    """Return ``undo_steps`` in words; empty if there was no rollback."""
-    return in_words(undo_steps(target, service_id), target.secret.name)
+def undo_advice(target: SecretTarget, service_id: str) -> str:
+    """Return ``steps_to_undo_rollback`` in words; empty if there was no rollback."""
+    return format_steps(steps_to_undo_rollback(target, service_id), target.secret.name)

@@ -47,14 +47,14 @@ def print_findings(findings: Iterable[Finding], console: Console) -> None:
     if any(map(lacks_rights, findings)):
         lines = wrapped(_TO_GRANT, console.width) if console.is_terminal else [_TO_GRANT]
         _print(Text("\n" + "\n".join(lines)), console)
-    _print(Text(f"\n{in_sum(findings)}", style="bold"), console)
+    _print(Text(f"\n{findings_summary(findings)}", style="bold"), console)
 
 
 def _print(line: Text, console: Console) -> None:
     console.print(line, soft_wrap=True)
 
 
-def in_sum(findings: Iterable[Finding]) -> str:
+def findings_summary(findings: Iterable[Finding]) -> str:
     """Return a sentence that counts the errors, warnings and notes."""
     counts = Counter(finding.level for finding in findings)
     levels = (Level.ERROR, Level.WARNING, Level.NOTE)
@@ -62,3 +62,7 @@ def in_sum(findings: Iterable[Finding]) -> str:
     if not counts[Level.ERROR] and not counts[Level.WARNING]:
         return ", ".join(["No errors and no warnings", *parts]) + "."
     return ", ".join(parts) + "."
+
+
+# Former names, which are released.
+in_sum = findings_summary

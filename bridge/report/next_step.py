@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.status.advice import next_steps, steps_for_unchecked
-from bridge.model.advice.words import for_operators, in_words, linked
+from bridge.decide.status.advice import advice_steps_for, steps_for_unchecked
+from bridge.model.advice.sentences import format_steps, linked_sentences, operator_sentence
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.text.times import timestamp
@@ -30,9 +30,11 @@ def step_sentences(
 ) -> list[str]:
     """Return one sentence for each step of ``next_step``, without the deadline."""
     if service is None:
-        service = only_affected(condition, cause or condition.innermost)
-    steps = next_steps(condition, cause, service=service)
-    return linked(steps, lambda step: for_operators(step, name or condition.name, service))
+        service = sole_affected_service(condition, cause or condition.root_reason)
+    steps = advice_steps_for(condition, cause, service=service)
+    return linked_sentences(
+        steps, lambda step: operator_sentence(step, name or condition.name, service)
+    )
 
 
 def without_lease_ids(condition: Condition) -> Condition:
@@ -43,7 +45,7 @@ def without_lease_ids(condition: Condition) -> Condition:
 
 def affected_services(condition: Condition) -> list[str]:
     """Return the names of the services that the innermost cause applies to."""
-    return _services_with(condition, condition.innermost)
+    return _services_with(condition, condition.root_reason)
 
 
 def _services_with(condition: Condition, cause: Reason) -> list[str]:
@@ -57,7 +59,7 @@ def _services_with(condition: Condition, cause: Reason) -> list[str]:
     return names
 
 
-def only_affected(condition: Condition, cause: Reason) -> str:
+def sole_affected_service(condition: Condition, cause: Reason) -> str:
     """Return the name of the service that a cause applies to; empty for none, or several."""
     names = _services_with(condition, cause)
     return names[0] if len(names) == 1 else ""
@@ -65,7 +67,7 @@ def only_affected(condition: Condition, cause: Reason) -> str:
 
 def with_deadline(step: str, condition: Condition) -> str:
     """Return a step, followed by the time that is left for it."""
-    if step and condition.lost:
+    if step and condition.has_lost_credential:
         return f"{step}. This is urgent: the credential in use is no longer valid"
     if step and condition.deadline is not None:
         return f"{step}. The credential in use expires at {timestamp(condition.deadline)}"
@@ -74,4 +76,4 @@ def with_deadline(step: str, condition: Condition) -> str:
 
 def step_for_unchecked(condition: Condition, *, name: str = "") -> str:
     """Return the step that lets ``precheck`` watch the credential in use; empty without one."""
-    return in_words(steps_for_unchecked(condition), name or condition.name)
+    return format_steps(steps_for_unchecked(condition), name or condition.name)

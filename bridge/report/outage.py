@@ -5,7 +5,7 @@ from __future__ import annotations
 from bridge.model.reporting.outage import Outage
 from bridge.model.text.times import timestamp
 
-_UNINFORMED = (
+_STARTED_DURING_OUTAGE = (
     "This bridge started during the outage, so it knows no lease and renews none. Unless another"
     " bridge has run since before the outage, each lease expires within its TTL."
 )
@@ -14,7 +14,7 @@ _UNINFORMED = (
 def describe_outage(outage: Outage) -> str:
     """Return the deadline for the swarm's return, and what the bridge does until then."""
     if not outage.informed:
-        return _UNINFORMED
+        return _STARTED_DURING_OUTAGE
     deadlines = outage.deadlines
     if deadlines:
         first = min(deadlines, key=deadlines.__getitem__)
@@ -24,7 +24,7 @@ def describe_outage(outage: Outage) -> str:
         )
     else:
         text = "No deadline is known."
-    if not outage.renews:
+    if not outage.renews_leases:
         return text
     text += " This bridge renews the leases that it last knew to be in use. Do not restart it"
     leases = (credential for credential in outage.credentials if credential.renewed)

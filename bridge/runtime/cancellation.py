@@ -33,7 +33,7 @@ GRACE = 5.0
 Docker kills a process 10 s after SIGTERM, and the lease must be released before that.
 """
 
-TICK = 1.0
+LEASE_CHECK_INTERVAL = 1.0
 """Seconds between two checks of the lease during a wait."""
 
 _T = TypeVar("_T")
@@ -82,13 +82,15 @@ class Cancellation:
         self._state = _State()
         self.progress = clock()
 
-    def also(self, lost: Callable[[], bool], *, hasty: bool = False) -> Cancellation:
+    def with_condition(self, lost: Callable[[], bool], *, hasty: bool = False) -> Cancellation:
         """Return a cancellation that fires with this one, and also when ``lost`` is true."""
         other = Cancellation(lost, self._clock, hasty=hasty)
         other._state = self._state
         return other
 
-    def in_place(self, lost: Callable[[], bool] = lambda: False) -> Cancellation:
+    also = with_condition  # released name
+
+    def for_background_thread(self, lost: Callable[[], bool] = lambda: False) -> Cancellation:
         """Return a cancellation that fires with this one, for a thread that nobody waits for.
 
         It runs calls directly in that thread and never abandons them: the thread may hang, and
@@ -98,6 +100,8 @@ class Cancellation:
         other._state, other._in_place = self._state, True
         return other
 
+    in_place = for_background_thread  # released name
+
     def cancel(self) -> None:
         """Request a stop; safe in a signal handler, and from any thread."""
         if self._state.at is None:
@@ -106,14 +110,18 @@ class Cancellation:
             mailbox.put(None)
 
     @property
-    def asked(self) -> bool:
+    def is_stop_requested(self) -> bool:
         """Whether a stop was requested."""
         return self._state.at is not None
 
+    asked = is_stop_requested  # released name
+
     @property
-    def unfinished(self) -> bool:
+    def has_abandoned_write(self) -> bool:
         """Whether a write was abandoned before it was answered."""
         return self._state.unfinished
+
+    unfinished = has_abandoned_write  # released name
 
     def abandon_write(self) -> None:
         """Record that a write was abandoned, and may still take effect."""
@@ -130,17 +138,19 @@ class Cancellation:
             self._state.graces.remove(grace)
 
     @contextlib.contextmanager
-    def whole(self) -> Generator[None]:
+    def with_grace_period(self) -> Generator[None]:
         """Give a block that must not be split a grace period in which to finish.
 
         Raises:
             Cancelled: The operation was cancelled before the block started.
         """
-        self.check()
+        self.raise_if_cancelled()
         with self.grace():
             yield
 
-    def check(self) -> None:
+    whole = with_grace_period  # released name
+
+    def raise_if_cancelled(self) -> None:
         """Raise if the caller must stop.
 
         Raises:
@@ -153,14 +163,16 @@ class Cancellation:
         if not self._state.graces and self._lost():
             raise Cancelled("the leader's lease is lost")
 
+    check = raise_if_cancelled  # released name
+
     def sleep(self, seconds: float) -> None:
         """Sleep. Raises ``Cancelled``."""
-        self.check()
+        self.raise_if_cancelled()
         deadline = self._clock() + seconds
         with self._wakeup_mailbox() as answers:
             while (left := deadline - self._clock()) > 0:
-                self._next_answer(answers, min(left, TICK))
-                self.check()
+                self._next_answer(answers, min(left, LEASE_CHECK_INTERVAL))
+                self.raise_if_cancelled()
 
     def run(self, call: Callable[[], _T], *, write: bool = False) -> _T:
         """Call a function that may hang, and return its result.
@@ -172,7 +184,7 @@ class Cancellation:
         Raises:
             Cancelled: The call was not started, or was abandoned.
         """
-        self.check()
+        self.raise_if_cancelled()
         if self._in_place:
             return call()
         write = write and not self._hasty
@@ -187,9 +199,9 @@ class Cancellation:
 
         with self._wakeup_mailbox() as answers, self.grace() if write else contextlib.nullcontext():
             threading.Thread(target=work, daemon=True).start()
-            while (answer := self._next_answer(answers, TICK)) is None:
+            while (answer := self._next_answer(answers, LEASE_CHECK_INTERVAL)) is None:
                 try:
-                    self.check()
+                    self.raise_if_cancelled()
                 except Cancelled:
                     self._state.unfinished |= write
                     raise
@@ -220,7 +232,9 @@ class Cancellation:
         """Wait for an answer; return None when it is time to check for cancellation."""
         left = self._seconds_left()
         with contextlib.suppress(Empty):
-            return answers.get(min(seconds, TICK if left is None else max(left, 0.0)))
+            return answers.get(
+                min(seconds, LEASE_CHECK_INTERVAL if left is None else max(left, 0.0))
+            )
         return None
 
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-LEAST_STEP = 0.5
+MIN_CLOCK_STEP = 0.5
 """The smallest jump of the wall clock, in seconds, that counts as a step."""
 
 _READINGS = 3
@@ -32,8 +32,9 @@ def boot_clock() -> float:
 class Clock:
     """Seconds since the epoch that advance with the boot clock.
 
-    A step of the wall clock has no effect until ``follow`` is called. The caller of ``follow``
-    shifts all times that it remembers by the same amount, so that they stay comparable.
+    A step of the wall clock has no effect until ``resynchronize`` is called. The caller of
+    ``resynchronize`` shifts all times that it remembers by the same amount, so that they stay
+    comparable.
 
     Args:
         wall: Returns seconds since the epoch, by the wall clock.
@@ -52,18 +53,22 @@ class Clock:
         return self.boot() + self._ahead
 
     @property
-    def ahead(self) -> float:
+    def boot_offset(self) -> float:
         """The offset of this clock from the boot clock, in seconds."""
         return self._ahead
 
-    def follow(self) -> float:
+    ahead = boot_offset  # released name
+
+    def resynchronize(self) -> float:
         """Resynchronise with the wall clock; return the size of its step, or 0 if it had none."""
         ahead = self._measure_offset()
         step = ahead - self._ahead
-        if abs(step) < LEAST_STEP:
+        if abs(step) < MIN_CLOCK_STEP:
             return 0.0
         self._ahead = ahead
         return step
+
+    follow = resynchronize  # released name
 
     def _measure_offset(self) -> float:
         """Return the offset of the wall clock from the boot clock.

@@ -11,8 +11,8 @@ from enum import StrEnum
 from typing import Generic, TypeVar
 
 
-class Ending(StrEnum):
-    """The outcome of a request to a server; unrelated to a credential's ``Ending``."""
+class RequestOutcome(StrEnum):
+    """The outcome of a request to a server; unrelated to a credential's ``RequestOutcome``."""
 
     DONE = "done"
     REFUSED = "refused"  # the server rejected this particular request
@@ -55,7 +55,11 @@ class Counters(Generic[E]):
             return dict(self._counts)
 
 
-VAULT = Counters(Ending)
-ENGINE = Counters(Ending)
+VAULT = Counters(RequestOutcome)
+ENGINE = Counters(RequestOutcome)
 NOTIFICATIONS = Counters(Delivery)
 """All notifications of this process."""
+
+
+# Former names, which are released.
+Ending = RequestOutcome

@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any, Protocol, TextIO, cast
 
 from bridge import encode
-from bridge.model.reporting.events import RECORDED_ONLY
+from bridge.model.reporting.events import EVIDENCE_ONLY_EVENTS
 
 
-def where(error: BaseException) -> str:
+def describe_traceback(error: BaseException) -> str:
     """Describe an unexpected error by its type and the source locations in its traceback.
 
     The message is omitted, since a library's message may quote a value (I6).
@@ -43,7 +43,7 @@ class Stream(Protocol):
         """Write everything that is buffered."""
 
 
-class _Unfailing:
+class _NeverRaisingStream:
     """A log stream that never raises: lines that cannot be written are dropped.
 
     A full disk or a closed pipe must not stop a rotation.
@@ -61,7 +61,7 @@ class _Unfailing:
             self._stream.flush()
 
 
-def let_go() -> None:
+def discard_unwritable_output() -> None:
     """Discard unwritable log output when the process exits.
 
     Otherwise Python would retry the write, fail, and replace the exit code with 120.
@@ -119,20 +119,20 @@ def configure_brief(stream: Stream, write: Callable[[Mapping[str, Any]], str]) -
 
 
 def _configure(stream: Stream, level: int, render: Callable[[], list[Any]]) -> None:
-    unfailing = cast("TextIO", _Unfailing(stream))
+    unfailing = cast("TextIO", _NeverRaisingStream(stream))
     with _lock:
         _pending_setup[:] = [lambda: _set_up(unfailing, level, render())]
     # The SDKs never log responses, and log requests only if that is enabled.
     logging.basicConfig(level=logging.ERROR, stream=unfailing, force=True)
 
 
-def identify(instance: str, bridge: str) -> None:
+def bind_identity(instance: str, bridge: str) -> None:
     """Add ``instance`` and ``bridge`` to every later log line, in all threads."""
-    _own.update(instance=instance, bridge=bridge)
+    _identity_fields.update(instance=instance, bridge=bridge)
 
 
 def _add_identity(_logger: object, _method: str, line: Any) -> Any:
-    return {**_own, **line}
+    return {**_identity_fields, **line}
 
 
 class Log(Protocol):
@@ -169,7 +169,7 @@ class _Logger:
         return getattr(structlog.get_logger("bridge"), name)
 
 
-_own: dict[str, str] = {}
+_identity_fields: dict[str, str] = {}
 _lock = threading.Lock()
 _pending_setup: list[Callable[[], None]] = []
 """The deferred call that configures structlog with the latest settings; empty once it has run."""
@@ -203,7 +203,7 @@ def _without_records(_logger: object, _method: str, line: Any) -> Any:
     record = line.pop("record", None)
     if record is None:
         return line
-    if record["act"] not in RECORDED_ONLY:
+    if record["act"] not in EVIDENCE_ONLY_EVENTS:
         raise structlog.DropEvent
     details = {**record, **record.get("asked_by", {})}
     fields = {key: details[key] for key in _TEXT_FIELDS if key in details}
@@ -228,3 +228,9 @@ def _set_up(stream: TextIO, level: int, renderers: list[Any]) -> None:
         logger_factory=structlog.WriteLoggerFactory(stream),
         cache_logger_on_first_use=False,
     )
+
+
+# Former names, which are released.
+where = describe_traceback
+let_go = discard_unwritable_output
+identify = bind_identity

@@ -57,7 +57,7 @@ def refuse_new_privileges() -> None:
     ctypes.CDLL(None).prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 
 
-def has_ended(process: str) -> bool:
+def has_exited(process: str) -> bool:
     """Return whether a process is known to have exited; False if it is not visible from here."""
     try:
         boot, namespace, pid, started = process.split("/")
@@ -78,14 +78,14 @@ _ENGINE_MOUNTS = frozenset(("/etc/hostname", "/etc/hosts", "/etc/resolv.conf"))
 _CONTAINER = re.compile(r"/containers/([0-9a-f]{64})/")
 
 
-def is_launched() -> bool:
+def was_started_by_launcher() -> bool:
     """Return whether the launcher started this command, in a container of its own."""
     return bool(os.environ.get("BRIDGE_STACK_FILE"))
 
 
 def this_container(mounts: Path = Path("/proc/self/mountinfo")) -> str:
     """Return the id of this process's container; empty outside a container."""
-    if is_launched():
+    if was_started_by_launcher():
         return ""  # it may share a bridge's network and /etc/hosts, but is not that bridge
     try:
         lines = [line.split(" ") for line in mounts.read_text().splitlines()]
@@ -110,3 +110,8 @@ def _start_time(pid: str) -> str:
     """Return when a process started, in kernel ticks; empty if it is a zombie or dead."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return "" if fields[0] in "ZX" else fields[19]
+
+
+# Former names, which are released.
+has_ended = has_exited
+is_launched = was_started_by_launcher

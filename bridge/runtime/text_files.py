@@ -110,7 +110,7 @@ def _encoding(head: bytes) -> str:
     return "utf-8"
 
 
-_MEMORY = "/dev/shm"  # noqa: S108 - files there get no name; some Pythons lack `os.memfd_create`
+_RAM_DIRECTORY = "/dev/shm"  # noqa: S108 - files there get no name; some Pythons lack `os.memfd_create`
 _pem_copies: dict[str, int] = {}
 _pem_lock = threading.Lock()
 
@@ -129,11 +129,11 @@ def pem_path(path: str) -> str:
         plain = decode(content).encode()
     except OSError:
         return path
-    if plain == content.replace(b"\r\n", b"\n") or not os.access(_MEMORY, os.W_OK):
+    if plain == content.replace(b"\r\n", b"\n") or not os.access(_RAM_DIRECTORY, os.W_OK):
         return path
     from tempfile import TemporaryFile  # noqa: PLC0415 - rarely needed, and slow to import
 
-    with _pem_lock, TemporaryFile(dir=_MEMORY) as copy:
+    with _pem_lock, TemporaryFile(dir=_RAM_DIRECTORY) as copy:
         copy.write(plain)
         copy.flush()
         if path in _pem_copies:

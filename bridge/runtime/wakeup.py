@@ -52,9 +52,11 @@ class Wakeup:
     def __init__(self) -> None:
         self._wakeups: Mailbox[None] = Mailbox()
 
-    def ring(self) -> None:
+    def wake(self) -> None:
         """Wake the sleeping thread. If none is sleeping, the next ``wait`` returns at once."""
         self._wakeups.put(None)
+
+    ring = wake  # released name
 
     def wait(self, seconds: float) -> bool:
         """Sleep for up to ``seconds``; return whether a wakeup arrived."""
@@ -64,8 +66,10 @@ class Wakeup:
             return False
         return True
 
-    def silence(self) -> None:
+    def clear(self) -> None:
         """Discard pending wakeups."""
         with contextlib.suppress(queue.Empty):
             while True:
                 self._wakeups.get(0.0)
+
+    silence = clear  # released name

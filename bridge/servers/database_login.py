@@ -121,7 +121,7 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
             timeout=TIMEOUT,
             application_name="vault-bridge precheck",
         )
-        _reach_the_server(connection)
+        _run_test_query(connection)
     except pg8000.native.DatabaseError as error:
         details = error.args[0] if error.args and isinstance(error.args[0], dict) else {}
         text = ": ".join(str(details[key]) for key in "MD" if key in details)
@@ -130,7 +130,7 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
         raise _Refusal(text or "it gives no reason", refuses_credential(details, user)) from None
 
 
-def _reach_the_server(connection: Any) -> None:
+def _run_test_query(connection: Any) -> None:
     """Run a query and disconnect: a pooler may log in to the server only for the first query."""
     read_error = connection.message_types[b"E"]
 

@@ -6,9 +6,9 @@ from collections.abc import Collection, Mapping
 
 from bridge.errors import NameTaken, OutOfSequence
 from bridge.model.stored.marks import masked_marks
-from bridge.model.stored.state_size import within_limits
-from bridge.model.stored.verdicts import Refusal
-from bridge.model.versions.labels import PREFIX, TROUBLE
+from bridge.model.stored.refusals import RefusedWrite
+from bridge.model.stored.state_size import fit_labels_to_limit
+from bridge.model.versions.labels import PREFIX, REFUSED_WRITE
 from bridge.model.versions.names import state_config_name
 from bridge.servers.swarm.writable import WritableSwarm
 
@@ -57,8 +57,8 @@ _STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
 def write_refusals(
     swarm: WritableSwarm,
     instance: str,
-    stored: Mapping[str, Refusal],
-    wanted: Mapping[str, Refusal],
+    stored: Mapping[str, RefusedWrite],
+    wanted: Mapping[str, RefusedWrite],
 ) -> None:
     """Update the refusals in the state config with one write, or none if nothing changed.
 
@@ -66,16 +66,16 @@ def write_refusals(
         SwarmError: As for any write to the swarm.
     """
     put = {
-        f"{TROUBLE}{name}": refusal.write()
+        f"{REFUSED_WRITE}{name}": refusal.write()
         for name, refusal in wanted.items()
         if stored.get(name) != refusal
     }
-    drop = {f"{TROUBLE}{name}": None for name in stored.keys() - wanted.keys()}
+    drop = {f"{REFUSED_WRITE}{name}": None for name in stored.keys() - wanted.keys()}
     if put or drop:
-        amend_state(swarm, instance, put, drop)
+        update_existing_state(swarm, instance, put, drop)
 
 
-def amend_state(
+def update_existing_state(
     swarm: WritableSwarm, instance: str, put: Mapping[str, str], drop: Mapping[str, str | None]
 ) -> bool:
     """Do as ``write_state``, but never create the config: that would lift ``StateLost``.
@@ -104,7 +104,7 @@ def write_state(
             stands for an absent label.
 
     Raises:
-        StateFull: The labels would exceed their limit, see ``within_limits``.
+        StateFull: The labels would exceed their limit, see ``fit_labels_to_limit``.
         OutOfSequence: A concurrent write got in between on every attempt.
         SwarmError: As for any write to the swarm.
     """
@@ -114,7 +114,7 @@ def write_state(
         if only_if and (config is None or any(labels.get(k) != v for k, v in only_if.items())):
             return False
         wanted = {**_apply_changes(labels, put, drop), f"{PREFIX}instance": instance}
-        wanted = within_limits(labels, wanted)
+        wanted = fit_labels_to_limit(labels, wanted)
         if config is not None and wanted == labels:
             return False
         try:

@@ -64,7 +64,7 @@ def send(receiver: Receiver, message: Message) -> None:
         MessageRefused: The receiver rejected the content.
         NotDelivered: The message was not accepted, or the URL points to a forbidden address.
     """
-    service = service_of(receiver)
+    service = apprise_service_for(receiver)
     if service.schema in _PAGERS and not message.for_pagers:
         return
     with suppress(OSError):  # a proxy may know the host
@@ -80,7 +80,7 @@ def send(receiver: Receiver, message: Message) -> None:
     for body in dict.fromkeys(
         message.body_within(limit) for limit in (max_bytes, min(max_bytes, _SHORT_BODY_BYTES))
     ):
-        _captured.words = []
+        _captured.messages = []
         try:
             if service.notify(
                 title=message.title, body=body, notify_type=notify_type, body_format="text"
@@ -88,18 +88,18 @@ def send(receiver: Receiver, message: Message) -> None:
                 return
         except Exception as error:  # noqa: BLE001 - its message may hold the URL
             raise NotDelivered(f"{name}: {type(error).__name__}") from None
-        if _http_status(_captured.words) not in _CONTENT_REJECTED:
-            raise NotDelivered(f"{name}: {_failure_cause(_captured.words)}")
-    raise MessageRefused(f"{name}: {_failure_cause(_captured.words)}")
+        if _http_status(_captured.messages) not in _CONTENT_REJECTED:
+            raise NotDelivered(f"{name}: {_failure_cause(_captured.messages)}")
+    raise MessageRefused(f"{name}: {_failure_cause(_captured.messages)}")
 
 
-def doubts(receiver: Receiver) -> tuple[str, ...]:
+def url_warnings(receiver: Receiver) -> tuple[str, ...]:
     """Return warnings about a receiver's URL: allowed but probably unintended. Sends nothing.
 
     Raises:
         NotDelivered: The URL cannot be used at all.
     """
-    service = service_of(receiver)
+    service = apprise_service_for(receiver)
     warnings = []
     try:
         _refuse_link_local(service, receiver)
@@ -122,7 +122,7 @@ def doubts(receiver: Receiver) -> tuple[str, ...]:
     return tuple(warnings)
 
 
-def service_of(receiver: Receiver) -> Any:
+def apprise_service_for(receiver: Receiver) -> Any:
     """Return Apprise's service for a receiver, after checking that it is allowed.
 
     Raises:
@@ -218,7 +218,7 @@ class _CapturedLog(threading.local):
     """Apprise's log messages in this thread. They may contain tokens, so none is printed."""
 
     def __init__(self) -> None:
-        self.words: list[str] = []
+        self.messages: list[str] = []
 
 
 _captured = _CapturedLog()
@@ -226,7 +226,7 @@ _captured = _CapturedLog()
 
 class _CaptureHandler(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
-        _captured.words.append(record.getMessage())
+        _captured.messages.append(record.getMessage())
 
 
 def _import_apprise() -> Any:
@@ -257,3 +257,8 @@ def _failure_cause(messages: list[str]) -> str:
 
 def _display_name(receiver: Receiver, service: Any) -> str:
     return f"{receiver.url_file} ({service.schema}://)"
+
+
+# Former names, which are released.
+doubts = url_warnings
+service_of = apprise_service_for

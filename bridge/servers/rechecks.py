@@ -26,7 +26,7 @@ from typing import Any
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.runtime.clock import boot_clock
@@ -35,7 +35,7 @@ from bridge.servers.database_login import log_in
 CONFIRM_AFTER = 2.0
 """Seconds between a refusal and the login that must confirm it; a database may be reloading."""
 
-UNLISTED_FOR = 600.0
+KEEP_UNLISTED_SECONDS = 600.0
 """Seconds for which a login is kept although the swarm does not list its generation."""
 
 
@@ -84,7 +84,7 @@ class Rechecks:
         finally:
             self._wake = lambda: None
 
-    def keep(
+    def remember_login(
         self,
         secret: str,
         identity: Identity,
@@ -95,6 +95,8 @@ class Rechecks:
         login = {key: fields.get(key, "") for key in ("username", "password")}
         url = str(accepted_by) if accepted_by else None
         self._logins[secret, identity] = _Login(login, self._clock(), url, url is None)
+
+    keep = remember_login  # released name
 
     def refusals(
         self, secrets: Iterable[DesiredSecret], versions: Iterable[SecretVersion]
@@ -112,7 +114,7 @@ class Rechecks:
             if login is None:
                 continue
             login.listed_at = now
-            if version.leased is None or version.leased.over:
+            if version.leased is None or version.leased.is_retiring_or_invalid:
                 del self._logins[key]
             elif login.refusal:
                 refusals[version.id] = login.refusal
@@ -121,23 +123,23 @@ class Rechecks:
         self._logins = {
             key: login
             for key, login in self._logins.items()
-            if now < login.listed_at + UNLISTED_FOR
+            if now < login.listed_at + KEEP_UNLISTED_SECONDS
         }
         for precheck, logins in by_database.items():
             self._start_if_due(precheck, logins, now)
         return refusals
 
-    def unchecked(self, versions: Iterable[SecretVersion]) -> dict[str, Unchecked]:
+    def unchecked(self, versions: Iterable[SecretVersion]) -> dict[str, UncheckedCause]:
         """Return why the logins of these generations are not watched, by secret name."""
-        causes: dict[str, Unchecked] = {}
+        causes: dict[str, UncheckedCause] = {}
         for version in versions:
             login = self._logins.get((version.secret, version.identity))
             if not self.keeps_running:
-                causes[version.secret] = Unchecked.NO_BRIDGE
+                causes[version.secret] = UncheckedCause.NO_BRIDGE
             elif login is None:
-                causes[version.secret] = Unchecked.NO_PASSWORD
+                causes[version.secret] = UncheckedCause.NO_PASSWORD
             elif login.inconclusive:
-                causes.setdefault(version.secret, Unchecked.INCONCLUSIVE)
+                causes.setdefault(version.secret, UncheckedCause.INCONCLUSIVE)
         return causes
 
     def _start_if_due(self, precheck: Precheck, logins: Sequence[_Login], now: float) -> None:

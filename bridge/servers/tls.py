@@ -83,7 +83,7 @@ class TlsAdapter(HTTPAdapter):
         """Do nothing: ``requests`` would add the public CAs to the context."""
 
 
-def causes(error: BaseException | None) -> Iterator[BaseException]:
+def cause_chain(error: BaseException | None) -> Iterator[BaseException]:
     """Yield an error and the chain of its causes."""
     while error is not None:
         yield error
@@ -94,7 +94,7 @@ def causes(error: BaseException | None) -> Iterator[BaseException]:
 
 def tls_reason(error: BaseException) -> str:
     """Return OpenSSL's reason for a TLS failure; empty for any other error."""
-    for cause in causes(error):
+    for cause in cause_chain(error):
         if isinstance(cause, UnusablePem):
             return str(cause.strerror)
         if isinstance(cause, ssl.SSLError):
@@ -133,3 +133,7 @@ _HINTS = {
 _DEFAULT_HINT = (
     "the server may require a client certificate of its CA: `{0}.cert_file`, `{0}.key_file`"
 )
+
+
+# Former names, which are released.
+causes = cause_chain

@@ -27,7 +27,7 @@ _UPDATE_DELAY = 10
 """Seconds between two tasks of an update in which the first can fail on a wrong value."""
 
 
-def advice(
+def rollout_safety_advice(
     service: Json,
     image: Json | None,
     *,
@@ -146,7 +146,7 @@ def _downtime_advice(
             f"{why}. Keep it that way, since it can write to {', '.join(paths)}, and choose the"
             " time with `rollout.windows`"
         )
-        return f"{text}. But {second_restart(aliases)}" if aliases else text
+        return f"{text}. But {second_restart_message(aliases)}" if aliases else text
     if not has_room:
         return (
             f"{why}, and its host-mode port or `max_replicas_per_node` leaves no node for a second"
@@ -163,7 +163,7 @@ def _downtime_advice(
     return f"{why}. Give it {replica}`update_config: {{order: start-first}}`"
 
 
-def second_restart(aliases: Sequence[str]) -> str:
+def second_restart_message(aliases: Sequence[str]) -> str:
     """Explain the restart that a deploy causes after a rotation, and how to choose its time."""
     return (
         f"if its stack's file names the alias {', '.join(aliases)}, the first deploy after a"
@@ -251,3 +251,7 @@ def _health_advice(container: Json, image: Json | None, start_first: bool) -> It
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+advice = rollout_safety_advice

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bridge.decide.versions.withheld import Purpose, withheld
+from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
 from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import INSTANCE
@@ -56,5 +56,5 @@ def _is_usable(name: str, instance: str, swarm: SwarmView) -> bool:
         return False  # it was not adopted, so it keeps its hand-made value for ever
     alias = swarm.alias_by_id.get(holder.id)
     version_id = alias.version_id if alias else holder.id
-    version = swarm.mirror_by_id.get(version_id or "")
-    return version is None or withheld(version, Purpose.DEPLOY) is None
+    version = swarm.version_by_id.get(version_id or "")
+    return version is None or withholding_cause(version, HandoutPurpose.DEPLOY) is None

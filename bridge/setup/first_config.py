@@ -11,13 +11,13 @@ from bridge.encode.yaml import inline
 from bridge.model.configuration.auth import METHODS
 from bridge.model.versions.names import is_valid_alias
 
-MOUNTED = "/run/secrets"
+MOUNTED_SECRETS_FOLDER = "/run/secrets"
 """Folder in which a task of the swarm finds its Docker secrets."""
 
-PROXY = "unix:///run/engine/engine.sock"
+PROXY_ADDRESS = "unix:///run/engine/engine.sock"
 """The engine's address in the stack: the socket of the filtering proxy."""
 
-HTTP = 'http: {listen: "0.0.0.0:9180", token_file: /run/secrets/http_token}'
+HTTP_CONFIG_LINE = 'http: {listen: "0.0.0.0:9180", token_file: /run/secrets/http_token}'
 """The configuration line that is needed if the stack publishes the status page."""
 
 CREDENTIALS: dict[str, tuple[tuple[str, str], ...]] = {
@@ -28,7 +28,7 @@ CREDENTIALS: dict[str, tuple[tuple[str, str], ...]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class FirstSecret:
+class InitialSecret:
     """A secret of the configuration.
 
     Attributes:
@@ -45,7 +45,7 @@ class FirstSecret:
     files: Mapping[str, Mapping[str, str]] = made_by(default_factory=dict)
 
     @classmethod
-    def read(cls, text: str) -> FirstSecret:
+    def read(cls, text: str) -> InitialSecret:
         """Read ``NAME=PLACE[:FIELD][@SERVICE[,SERVICE...]]``.
 
         Raises:
@@ -98,9 +98,9 @@ class Answers:
     folder: str = "/etc/vault-bridge"
     docker_host: str = "unix:///var/run/docker.sock"
     mount: str = "secret"
-    secrets: tuple[FirstSecret, ...] = ()
+    secrets: tuple[InitialSecret, ...] = ()
     database_mount: str = "database"
-    databases: tuple[FirstSecret, ...] = ()
+    databases: tuple[InitialSecret, ...] = ()
     vault_keys: Mapping[str, str] = made_by(default_factory=dict)
     docker_tls: Mapping[str, str] = made_by(default_factory=dict)
     secret_id_ttl: str = ""
@@ -111,9 +111,9 @@ class Answers:
 
     def file(self, part: str) -> str:
         """Return the path from which the bridge reads a part of its credential."""
-        return f"{MOUNTED if self.stack else self.folder.rstrip('/')}/{part}"
+        return f"{MOUNTED_SECRETS_FOLDER if self.stack else self.folder.rstrip('/')}/{part}"
 
-    def has_alias(self, secret: FirstSecret) -> bool:
+    def has_alias(self, secret: InitialSecret) -> bool:
         """Return whether a secret is written with ``alias``."""
         if secret.name in self.own_secrets or secret.services == (self.own_service,):
             return False  # `deploy` keeps the bridge's own credential on the version in use
@@ -124,7 +124,7 @@ _URL = re.compile(r"[a-z]+://[\w./:-]*\w", re.ASCII)
 """Needs no quotes, though the dumper adds them for any colon."""
 
 
-def scalar(text: str) -> str:
+def yaml_scalar(text: str) -> str:
     """Write a text so that YAML reads it as text, on its own line or between braces."""
     return text if _URL.fullmatch(text) else inline(text)
 
@@ -161,10 +161,10 @@ secrets:
 
 def config_text(answers: Answers) -> str:
     """Return the whole file. The parser decides whether the answers are valid."""
-    lines = [_HEAD, f"instance: {scalar(answers.instance)}"]
+    lines = [_HEAD, f"instance: {yaml_scalar(answers.instance)}"]
     lines += ["# Bridges with different instance names never touch each other's secrets."]
     lines += ["", *_vault_lines(answers), "", *_docker_lines(answers), ""]
-    lines += [HTTP, ""] if answers.publish else []
+    lines += [HTTP_CONFIG_LINE, ""] if answers.publish else []
     lines += [*_poll_lines(answers), "", _REST, *_secret_lines(answers)]
     return "\n".join(lines).rstrip("\n") + "\n"
 
@@ -176,27 +176,27 @@ def secrets_text(answers: Answers) -> str:
 
 def _vault_lines(answers: Answers) -> Iterator[str]:
     yield "vault:"
-    yield f"  address: {scalar(answers.address)}"
+    yield f"  address: {yaml_scalar(answers.address)}"
     if answers.namespace:
-        yield f"  namespace: {scalar(answers.namespace)}   # for the login and all paths"
+        yield f"  namespace: {yaml_scalar(answers.namespace)}   # for the login and all paths"
     if answers.ca:
         ca_file = answers.file("vault_ca") if answers.stack else answers.ca
-        yield f"  ca_file: {scalar(ca_file)}   # the CA that signed Vault's certificate"
-    yield from (f"  {key}: {scalar(value)}" for key, value in answers.vault_keys.items())
+        yield f"  ca_file: {yaml_scalar(ca_file)}   # the CA that signed Vault's certificate"
+    yield from (f"  {key}: {yaml_scalar(value)}" for key, value in answers.vault_keys.items())
     yield "  auth:                     # the files are read again when they change"
     yield f"    method: {answers.method}"
     if answers.role and METHODS[answers.method].takes_role:
-        yield f"    role: {scalar(answers.role)}"
+        yield f"    role: {yaml_scalar(answers.role)}"
     for key, part in CREDENTIALS[answers.method]:
-        yield f"    {key}: {scalar(answers.file(part))}"
+        yield f"    {key}: {yaml_scalar(answers.file(part))}"
     if answers.auth_mount and METHODS[answers.method].logs_in:
-        yield f"    mount: {scalar(answers.auth_mount)}"
+        yield f"    mount: {yaml_scalar(answers.auth_mount)}"
     if answers.secret_id_ttl and answers.method == "approle":
-        yield f"    secret_id_ttl: {scalar(answers.secret_id_ttl)}   # 0s: no expiry"
+        yield f"    secret_id_ttl: {yaml_scalar(answers.secret_id_ttl)}   # 0s: no expiry"
     off = "" if answers.databases else "# "
     yield f"  {off}custody: {{}}             # for database roles: each lease gets its own token"
     yield "  status:                   # write each rotation's result to Vault, for `wait`"
-    yield f"    mount: {scalar(answers.mount)}"
+    yield f"    mount: {yaml_scalar(answers.mount)}"
     yield "    prefix: bridge-status"
     yield "    # annotate: false       # true: also write it to each KV path's custom metadata"
     requests = inline({"mount": answers.mount, "prefix": "bridge-requests"})
@@ -206,11 +206,11 @@ def _vault_lines(answers: Answers) -> Iterator[str]:
 
 def _docker_lines(answers: Answers) -> Iterator[str]:
     yield "docker:"
-    host = PROXY if answers.stack else answers.docker_host
+    host = PROXY_ADDRESS if answers.stack else answers.docker_host
     why = "the filtering proxy's socket" if answers.stack else "a swarm manager"
-    yield f"  host: {scalar(host)}   # {why}"
+    yield f"  host: {yaml_scalar(host)}   # {why}"
     if not answers.stack:
-        yield from (f"  {key}: {scalar(file)}" for key, file in answers.docker_tls.items())
+        yield from (f"  {key}: {yaml_scalar(file)}" for key, file in answers.docker_tls.items())
 
 
 def _poll_lines(answers: Answers) -> Iterator[str]:
@@ -224,21 +224,21 @@ def _poll_lines(answers: Answers) -> Iterator[str]:
 
 def _secret_lines(answers: Answers) -> Iterator[str]:
     if not (answers.secrets or answers.databases):
-        yield _EXAMPLE.format(mount=scalar(answers.mount))
+        yield _EXAMPLE.format(mount=yaml_scalar(answers.mount))
         return
     yield "secrets:                    # NAME becomes the Docker secrets NAME_v1, NAME_v2, ..."
     for secret in answers.secrets:
-        field = f", field: {scalar(secret.field)}" if secret.field else ""
-        source = f"mount: {scalar(answers.mount)}, path: {scalar(secret.place)}{field}"
-        yield f"  {scalar(secret.name)}:"
+        field = f", field: {yaml_scalar(secret.field)}" if secret.field else ""
+        source = f"mount: {yaml_scalar(answers.mount)}, path: {yaml_scalar(secret.place)}{field}"
+        yield f"  {yaml_scalar(secret.name)}:"
         yield f"    kv: {{{source}}}"
         if not secret.field:
             yield "    format: json            # all fields as one JSON object; or dotenv"
         yield from _alias_lines(secret, answers)
         yield from _service_lines(secret)
     for secret in answers.databases:
-        source = f"mount: {scalar(answers.database_mount)}, role: {scalar(secret.place)}"
-        yield f"  {scalar(secret.name)}:"
+        source = f"mount: {yaml_scalar(answers.database_mount)}, role: {yaml_scalar(secret.place)}"
+        yield f"  {yaml_scalar(secret.name)}:"
         yield f"    database: {{{source}}}   # each rotation creates a new database user"
         yield "    # lease: {rotate_before: 33%, grace: 30s}"
         yield '    format: json            # {"password": ..., "username": ...}; or a template'
@@ -246,13 +246,13 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
         yield from _service_lines(secret)
 
 
-def _alias_lines(secret: FirstSecret, answers: Answers) -> Iterator[str]:
+def _alias_lines(secret: InitialSecret, answers: Answers) -> Iterator[str]:
     # Not in `defaults`: that would reach the bridge's own credential, once somebody adds it.
     if answers.has_alias(secret):
         yield "    alias: true             # keep a Docker secret NAME up to date, for stack files"
 
 
-def _service_lines(secret: FirstSecret) -> Iterator[str]:
+def _service_lines(secret: InitialSecret) -> Iterator[str]:
     if not secret.services:
         yield "    services: {}            # unlisted services that use it are updated too"
         return
@@ -260,5 +260,10 @@ def _service_lines(secret: FirstSecret) -> Iterator[str]:
     yield '                            # file gets {target: NAME, uid: "0", gid: "0", mode: "0444"}'
     for service in secret.services:
         fields = secret.files.get(service, {}).items()
-        written = ", ".join(f"{key}: {scalar(text)}" for key, text in fields)
-        yield f"      {scalar(service)}: {{{written}}}"
+        written = ", ".join(f"{key}: {yaml_scalar(text)}" for key, text in fields)
+        yield f"      {yaml_scalar(service)}: {{{written}}}"
+
+
+# Former names, which are released.
+FirstSecret = InitialSecret
+scalar = yaml_scalar

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 from dataclasses import field as made_by
 from typing import Any
 
-from bridge.decide.services.unknown_kind import steps_to_declare
+from bridge.decide.services.unknown_kind import steps_to_declare_kind
 from bridge.encode.yaml import dump
-from bridge.errors import ConfigError, Problem
-from bridge.model.advice.words import in_words
+from bridge.errors import ConfigError, ConfigProblem
+from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_hand_made, is_valid_alias
-from bridge.setup.first_config import FirstSecret
+from bridge.setup.first_config import InitialSecret
 from bridge.setup.pairs import pair_warnings
-from bridge.setup.stack_file import Stack, StackReference, StackSecret, resolved
+from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
 _DOCKER_NAME = re.compile(r"(?=.{1,64}\Z)[a-zA-Z0-9]([\w.-]*[a-zA-Z0-9])?", re.ASCII)
@@ -31,7 +31,7 @@ _HEAD = """\
 
 
 @dataclass(slots=True)
-class Converted:
+class ConvertedSecrets:
     """The ``secrets`` section of a configuration, with notes for the user.
 
     Attributes:
@@ -40,7 +40,7 @@ class Converted:
     """
 
     secrets: dict[str, dict[str, Any]] = made_by(default_factory=dict)
-    notes: list[Problem] = made_by(default_factory=list)
+    notes: list[ConfigProblem] = made_by(default_factory=list)
     not_external: tuple[str, ...] = ()
     unused: tuple[str, ...] = ()
     edits: dict[str, str] = made_by(default_factory=dict)
@@ -53,7 +53,7 @@ class Converted:
 
 def convert(
     stack: Stack, mount: str, path: str, field: str, *, alias: bool = True, services: bool = True
-) -> Converted:
+) -> ConvertedSecrets:
     """Return one entry for each external Docker secret that a service uses.
 
     Args:
@@ -66,7 +66,7 @@ def convert(
         ConfigError: A secret is not declared, or its name cannot be determined.
     """
     used = {key: secret for key, secret in stack.used().items() if secret.external}
-    result = Converted(
+    result = ConvertedSecrets(
         notes=list(stack.notes),
         not_external=tuple(key for key, entry in stack.secrets.items() if not entry.external),
         unused=tuple(
@@ -95,24 +95,24 @@ def convert(
     return result
 
 
-_OF_A_DATABASE = (
+_DATABASE_WARNING = (
     "A database reads its password file only when it creates its data, so a rotation would restart"
     " it and leave the password unchanged. If that is such a file, give this service a secret of"
     " its own, and keep that out of the entries:"
     " docs/how-to/rotate-database-credentials.md#the-databases-own-service"
 )
-_OF_REDIS = (
+_REDIS_WARNING = (
     "With `--requirepass` it accepts one password at a time, so a client that is rolled before it"
     " fails, and the new value is set aside. If that is this password, let Redis accept both during"
     " a rotation, or give the clients ACL users: docs/how-to/other-backends.md#redis-or-valkey"
 )
 
 
-def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[Problem]:
+def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
     """Warn of each server whose own password cannot be rotated by a restart."""
     for kind, servers, consequence in (
-        ("database", stack.databases, _OF_A_DATABASE),
-        ("Redis", stack.redis_servers, _OF_REDIS),
+        ("database", stack.databases, _DATABASE_WARNING),
+        ("Redis", stack.redis_servers, _REDIS_WARNING),
     ):
         for service, locate in servers.items():
             references = stack.services[service]
@@ -121,10 +121,10 @@ def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[Prob
                 yield locate(f"it seems to be a {kind} server, and takes {taken}. {consequence}")
 
 
-def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[Problem]:
+def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
     for key, locate in stack.workers.items():
         if any(entry.key in converted for entry in stack.services[key]):
-            steps = in_words(steps_to_declare(_service_name(stack, key)))
+            steps = format_steps(steps_to_declare_kind(_service_name(stack, key)))
             yield locate(
                 "it may be a worker, whose tasks exit with 0. With `rollout.guess_workers: false`,"
                 " which `init` writes, a worker confirms no version without a `kind`."
@@ -136,7 +136,7 @@ def _service_name(stack: Stack, key: str) -> str:
     return key if stack.is_running else f"{stack.name}_{key}"
 
 
-def _entry_names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[str, str]:
+def _entry_names(secrets: Iterable[StackSecret], notes: list[ConfigProblem]) -> dict[str, str]:
     """Return the bridge's name for each Docker secret. No two Docker secrets share a name."""
     by_name = {secret.name: secret for secret in secrets}
     stems = {name: _stem(secret) for name, secret in by_name.items()}
@@ -148,7 +148,7 @@ def _entry_names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[s
         name, note = stems[docker_name], ""
         if claims[name.lower()] > 1 and name != docker_name:
             note = f"it stays a secret of its own, since another one would be {name} too"
-            name = resolved(docker_name, secret.locate)
+            name = require_resolved(docker_name, secret.locate)
         elif name != secret.known_name() and not is_hand_made(name, docker_name):
             note = "the number is taken for its version; if it is none, rename the entry"
         if len(name) > MAX_NAME:
@@ -179,8 +179,10 @@ def _paths(stack: Stack, names: Mapping[str, str], pattern: str) -> dict[str, st
     Args:
         names: The entries' names, by those of their Docker secrets.
     """
-    known = {secret.name: secret.stack for secret in stack.secrets.values()}
-    stacks = {name: known[docker_name] or stack.name for docker_name, name in names.items()}
+    stack_by_docker_name = {secret.name: secret.stack for secret in stack.secrets.values()}
+    stacks = {
+        name: stack_by_docker_name[docker_name] or stack.name for docker_name, name in names.items()
+    }
     paths = {name: pattern.format(stack=owner, name=name) for name, owner in stacks.items()}
     short = {
         name: pattern.format(stack=owner, name=name.removeprefix(f"{owner}_"))
@@ -190,7 +192,7 @@ def _paths(stack: Stack, names: Mapping[str, str], pattern: str) -> dict[str, st
     return paths | {name: path for name, path in short.items() if claims[path] == 1}
 
 
-def _add_alias(result: Converted, name: str, key: str, secret: StackSecret) -> None:
+def _add_alias(result: ConvertedSecrets, name: str, key: str, secret: StackSecret) -> None:
     """Give an entry the stack's own name as its alias, less any version in it."""
     stem = _stem(secret)
     # An entry keeps a number that distinguishes it from another secret; that is then no version.
@@ -213,7 +215,7 @@ def _add_other_names(
     if secret.name != secret.known_name() and secret.name.startswith(f"{name}_"):
         return  # `NAME_v${VERSION}`
     if not is_hand_made(name, secret.name):
-        entries[name]["adopt_names"] = [resolved(secret.name, secret.locate)]
+        entries[name]["adopt_names"] = [require_resolved(secret.name, secret.locate)]
 
 
 def _add_older_names(
@@ -227,9 +229,9 @@ def _add_older_names(
                 entries[name].setdefault("adopt_names", []).append(older)
 
 
-def _file_fields(reference: StackReference, notes: list[Problem]) -> dict[str, str]:
+def _file_fields(reference: StackReference, notes: list[ConfigProblem]) -> dict[str, str]:
     file = dict(reference.file)
-    if "." in resolved(file["target"], reference.locate).split("/"):
+    if "." in require_resolved(file["target"], reference.locate).split("/"):
         file["target"] = short_target(file["target"])
     for key, read in (("uid", read_owner), ("gid", read_owner), ("mode", read_mode)):
         try:
@@ -241,7 +243,7 @@ def _file_fields(reference: StackReference, notes: list[Problem]) -> dict[str, s
     return file
 
 
-def _add_services(result: Converted, stack: Stack, names: Mapping[str, str]) -> None:
+def _add_services(result: ConvertedSecrets, stack: Stack, names: Mapping[str, str]) -> None:
     """List each service in the entries that it uses; ``names`` has those by the stack's keys."""
     for service, references in stack.services.items():
         for entry in references:
@@ -263,19 +265,23 @@ def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[st
 
 def secrets_of(
     compose: Mapping[str, Any], stack: str, path: str, field: str
-) -> tuple[tuple[FirstSecret, ...], tuple[str, ...], tuple[str, ...]]:
+) -> tuple[tuple[InitialSecret, ...], tuple[str, ...], tuple[str, ...]]:
     """Return the secrets of one file, and the keys that are not external and that are unused.
 
-    A ``FirstSecret`` holds only the last target of each service; ``convert`` returns all.
+    A ``InitialSecret`` holds only the last target of each service; ``convert`` returns all.
     """
     parsed = Stack()
     parsed.add(
-        compose, lambda key, message: Problem(stack, 0, ".".join(map(str, key)), message), {}
+        compose, lambda key, message: ConfigProblem(stack, 0, ".".join(map(str, key)), message), {}
     )
     parsed.name = stack
     result = convert(parsed, "", path, field)
     secrets = []
     for name, entry in result.secrets.items():
         files = {s: f[-1] if isinstance(f, list) else f for s, f in entry["services"].items()}
-        secrets.append(FirstSecret(name, entry["kv"]["path"], field, tuple(files), files))
+        secrets.append(InitialSecret(name, entry["kv"]["path"], field, tuple(files), files))
     return tuple(secrets), result.not_external, result.unused
+
+
+# Former names, which are released.
+Converted = ConvertedSecrets

@@ -45,8 +45,8 @@ def chosen_instances(requested: str, swarm: SwarmView, host: str) -> list[str]:
 
 def desired_from_labels(instance: str, swarm: SwarmView) -> Desired:
     """Return an instance's secrets with only their sources and files, which suffice for names."""
-    names = sorted({version.secret for version in swarm.mirrors if version.instance == instance})
-    secrets = (_secret(swarm.mirrors_of(instance, name), swarm) for name in names)
+    names = sorted({version.secret for version in swarm.versions if version.instance == instance})
+    secrets = (_secret(swarm.versions_of(instance, name), swarm) for name in names)
     return Desired(instance=instance, secrets=tuple(secrets))
 
 
@@ -54,7 +54,7 @@ def _secret(versions: Sequence[SecretVersion], swarm: SwarmView) -> DesiredSecre
     # After a change of source, the labels do not show which one is configured. Services are moved
     # to the configured source, so the one in use counts.
     in_use = [version for version in versions if version.id in swarm.services_by_secret]
-    source = max(in_use or versions, key=lambda version: version.ours_since).identity.source
+    source = max(in_use or versions, key=lambda version: version.managed_since).identity.source
     newest = next(version for version in versions if version.identity.source == source)
     content = _ANY_CONTENT
     if newest.file:

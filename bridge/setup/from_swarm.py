@@ -6,15 +6,15 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from bridge.errors import Problem
+from bridge.errors import ConfigProblem
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
-from bridge.model.swarm.service import STACK, Reference
+from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import grouped
 from bridge.model.versions.labels import INSTANCE
-from bridge.model.versions.names import names_by_hand
+from bridge.model.versions.names import hand_made_base_names
 from bridge.setup.databases import seems_a_database, seems_a_redis
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret
 
@@ -47,7 +47,7 @@ def running_stack(
     users = grouped((ref.secret_name, s) for s in selected for ref in _references(s))
     specs = {secret["Name"]: secret for secret in secrets}
     exclusions = _exclusions(services, secrets, desired)
-    keys = _keys(_needing_entries(users, specs, exclusions, stack.notes), services)
+    keys = _keys(_secrets_needing_entries(users, specs, exclusions, stack.notes), services)
 
     for key, versions in grouped((key, version) for version, key in keys.items()).items():
         _add_secret(
@@ -55,23 +55,27 @@ def running_stack(
         )
         if len(versions) > 1:
             message = f"{' and '.join(sorted(versions))} are taken for versions of one secret"
-            stack.notes.append(_at(key)(f"{message}; if they are not, give each its own entry"))
+            stack.notes.append(
+                _locator_for(key)(f"{message}; if they are not, give each its own entry")
+            )
     for service in selected:
         _add_service(stack, service, keys)
-    stack.workers = {service: _at(service) for service in stack.services if service in workers}
+    stack.workers = {
+        service: _locator_for(service) for service in stack.services if service in workers
+    }
     return stack
 
 
 def stack_of(service: Spec) -> str | None:
     """Return the name of a service's stack."""
-    return _labels(service).get(STACK)
+    return _labels(service).get(STACK_LABEL)
 
 
-def _needing_entries(
+def _secrets_needing_entries(
     used: Iterable[str],
     specs: Mapping[str, Spec],
     exclusions: Mapping[str, str],
-    notes: list[Problem],
+    notes: list[ConfigProblem],
 ) -> list[str]:
     """Return the names of the Docker secrets to convert, and note why hand-made ones are not."""
     names = []
@@ -79,7 +83,7 @@ def _needing_entries(
         if name not in specs or INSTANCE in _labels(specs[name]):
             continue  # it is removed, or a bridge manages it
         if name in exclusions:
-            notes.append(_at(name)(f"left out, since {exclusions[name]}"))
+            notes.append(_locator_for(name)(f"left out, since {exclusions[name]}"))
         else:
             names.append(name)
     return names
@@ -90,12 +94,16 @@ def _exclusions(
 ) -> dict[str, str]:
     """Return why Docker secrets get no entry, by their names."""
     own = {ref.secret_name for s in services if _is_a_bridge(s) for ref in _references(s)}
-    entries = {name: entry for entry in desired.secrets for name in (entry.name, *entry.known_as)}
+    entries = {
+        name: entry
+        for entry in desired.secrets
+        for name in (entry.name, *entry.hand_made_base_names)
+    }
     instances = {labels.get(SECRET): labels.get(INSTANCE) for labels in map(_labels, secrets)}
     exclusions = {}
     for secret in secrets:
         name = secret["Name"]
-        stem = names_by_hand(name)[-1]
+        stem = hand_made_base_names(name)[-1]
         if name in own:
             exclusions[name] = "it is a bridge's own"
         elif secret.get("Driver"):
@@ -123,7 +131,7 @@ def _keys(names: Iterable[str], services: Sequence[Spec]) -> dict[str, str]:
     """Return, for each Docker secret, the highest version in use of the same secret."""
     users = grouped((ref.secret_name, s["Name"]) for s in services for ref in _references(s))
     keys: dict[str, str] = {}
-    for versions in grouped((names_by_hand(name)[-1], name) for name in names).values():
+    for versions in grouped((hand_made_base_names(name)[-1], name) for name in names).values():
         holders = [service for version in versions for service in set(users[version])]
         if len(holders) > len(set(holders)):
             # A service has one version of a secret at a time, so these are several secrets.
@@ -140,19 +148,19 @@ def _add_secret(stack: Stack, secret: Spec, users: Iterable[Spec], versions: Ite
     stack.secrets[name] = StackSecret(
         name,
         external=True,
-        locate=_at(name),
+        locate=_locator_for(name),
         stack=stacks.pop() if len(stacks) == 1 else None,
         template_driver=(secret.get("Templating") or {}).get("Name"),
         older=tuple(sorted(set(versions) - {name})),
     )
     if warning := file_warning(DockerSecret("", name, 0.0, _labels(secret))):
-        stack.notes.append(_at(name)(warning))
+        stack.notes.append(_locator_for(name)(warning))
 
 
 def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
     name = service["Name"]
     stack.services[name] = [
-        StackReference(keys[reference.secret_name], _file(reference), _at(name))
+        StackReference(keys[reference.secret_name], _file(reference), _locator_for(name))
         for reference in _references(service)
         if reference.secret_name in keys
     ]
@@ -164,9 +172,9 @@ def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
         "volumes": [mount.get("Target") for mount in container.get("Mounts") or ()],
     }
     if seems_a_database(as_in_compose):
-        stack.databases[name] = _at(name)
+        stack.databases[name] = _locator_for(name)
     elif seems_a_redis(as_in_compose):
-        stack.redis_servers[name] = _at(name)
+        stack.redis_servers[name] = _locator_for(name)
 
 
 def _file(reference: Reference) -> dict[str, str]:
@@ -187,5 +195,5 @@ def _labels(spec: Spec) -> Mapping[str, str]:
     return spec.get("Labels") or {}
 
 
-def _at(name: str) -> Locate:
-    return partial(Problem, name, 0, "")
+def _locator_for(name: str) -> Locate:
+    return partial(ConfigProblem, name, 0, "")

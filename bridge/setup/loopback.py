@@ -11,6 +11,6 @@ LOOPBACK_ADVICE = (
 )
 
 
-def is_own_container(host: str) -> bool:
+def reaches_only_own_container(host: str) -> bool:
     """Return whether a task that connects to a host reaches only itself."""
     return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound

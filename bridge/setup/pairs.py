@@ -6,15 +6,15 @@ import re
 from collections.abc import Container, Iterator
 from itertools import product
 
-from bridge.errors import Problem
+from bridge.errors import ConfigProblem
 from bridge.setup.stack_file import Stack, StackReference
 
 _CERTIFICATE = frozenset(("cert", "certificate", "crt", "cer", "fullchain"))
 _KEY = frozenset(("key", "privkey", "privatekey"))
-_EITHER = frozenset(("pem", "private", "file"))
+_NEUTRAL_WORDS = frozenset(("pem", "private", "file"))
 
 
-def pair_warnings(stack: Stack, converted: Container[str]) -> Iterator[Problem]:
+def pair_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
     """Yield one warning for each pair that a service takes, as far as names or targets show it."""
     warned = set()
     for references in stack.services.values():
@@ -36,7 +36,7 @@ def _is_pair(certificate: StackReference, key: StackReference) -> bool:
         of_certificate = _words(certificate_name)
         of_key = _words(key_name)
         is_certificate = of_certificate & (_CERTIFICATE | {"pem"}) and not of_certificate & _KEY
-        differ_only_in_kind = of_certificate ^ of_key <= _CERTIFICATE | _KEY | _EITHER
+        differ_only_in_kind = of_certificate ^ of_key <= _CERTIFICATE | _KEY | _NEUTRAL_WORDS
         if is_certificate and of_key & _KEY and differ_only_in_kind:
             return True
     return False

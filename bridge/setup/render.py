@@ -12,7 +12,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from bridge.decide.versions.withheld import Facts, Purpose, withheld
+from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
 from bridge.model.configuration.desired import Desired
@@ -22,7 +22,7 @@ from bridge.model.versions.names import name_of_file
 from bridge.setup.alias_keys import alias_names
 from bridge.setup.stack_file import Stack
 
-OWN_VERSION = "3.9"
+OWN_COMPOSE_VERSION = "3.9"
 """The value of ``version`` in the bridge's own stack: only files with the same value are merged."""
 
 
@@ -33,7 +33,7 @@ class AmbiguousVariable(BridgeError):
 
 
 @dataclass(frozen=True, slots=True)
-class Names:
+class CurrentNames:
     """The Docker secret that each configured secret should be now.
 
     Attributes:
@@ -45,19 +45,19 @@ class Names:
     current: dict[str, SecretVersion]
     absent: tuple[str, ...]
 
-    def by_key(self, keys: Mapping[str, str]) -> Names:
+    def by_key(self, keys: Mapping[str, str]) -> CurrentNames:
         """Return the secrets of one stack under its keys, given the secret's name for each key."""
         current = {key: self.current[name] for key, name in keys.items() if name in self.current}
         needed = set(keys.values())
-        return Names(current, tuple(name for name in self.absent if name in needed))
+        return CurrentNames(current, tuple(name for name in self.absent if name in needed))
 
-    def without(self, keys: Collection[str]) -> Names:
+    def without(self, keys: Collection[str]) -> CurrentNames:
         """Return the names without some keys; a secret without a version is still absent."""
         current = {key: version for key, version in self.current.items() if key not in keys}
-        return Names(current, self.absent)
+        return CurrentNames(current, self.absent)
 
 
-def merged(by_instance: Mapping[str, Names]) -> Names:
+def merge_names(by_instance: Mapping[str, CurrentNames]) -> CurrentNames:
     """Return the names of several instances as one.
 
     Raises:
@@ -75,16 +75,16 @@ def merged(by_instance: Mapping[str, Names]) -> Names:
                 )
         current |= names.current
         absent += names.absent
-    return Names(current, tuple(absent))
+    return CurrentNames(current, tuple(absent))
 
 
-def current_names(desired: Desired, swarm: SwarmView) -> Names:
+def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
     """Return each secret's newest version that is not quarantined, retired or withheld."""
     current: dict[str, SecretVersion] = {}
     for secret in desired.secrets:
         if any(unread.may_be_of(secret.name) for unread in swarm.unread):
             continue  # that may be the newest version, and the others outdated
-        versions = swarm.mirrors_of(desired.instance, secret.name)
+        versions = swarm.versions_of(desired.instance, secret.name)
         versions = tuple(
             version for version in versions if version.identity.source == secret.source
         )
@@ -92,18 +92,18 @@ def current_names(desired: Desired, swarm: SwarmView) -> Names:
             (version for version in versions if _may_be_deployed(version, versions, swarm)), None
         )
         for file, name in secret.names.items():
-            if newest and file in newest.available:
+            if newest and file in newest.available_files:
                 current[name] = replace(newest, docker_name=_name_in_use(newest, file, swarm))
     names = (name for secret in desired.secrets for name in secret.names.values())
-    return Names(current, tuple(name for name in names if name not in current))
+    return CurrentNames(current, tuple(name for name in names if name not in current))
 
 
 def _may_be_deployed(
     version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     in_specs = {other.id for other in versions if other.id in swarm.services_by_secret}
-    facts = Facts(is_everywhere=in_specs == {version.id})
-    return withheld(version, Purpose.RENDER, facts) is None
+    facts = VersionFacts(all_services_have_it=in_specs == {version.id})
+    return withholding_cause(version, HandoutPurpose.RENDER, facts) is None
 
 
 def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:
@@ -111,10 +111,10 @@ def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:
     services = swarm.services_by_secret.get(version.id, ())
     references = (ref for service in services for ref in service.references_to([version.id]))
     used = {ref.secret_name for ref in references if ref.file == file}
-    return used.pop() if len(used) == 1 else version.available[file].name
+    return used.pop() if len(used) == 1 else version.available_files[file].name
 
 
-def override(names: Names, compose_version: str = "") -> str:
+def compose_override(names: CurrentNames, compose_version: str = "") -> str:
     """Return a Compose file with the current Docker secret for each key below ``secrets``.
 
     Args:
@@ -130,7 +130,7 @@ def override(names: Names, compose_version: str = "") -> str:
     return dump_compose({**version_key, "secrets": secrets})
 
 
-def own_configs(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
+def own_configs_override(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
     """Return a Compose file with names for the Docker configs of the bridge's own stack.
 
     A Docker config never changes, so new content needs a new name. Unchanged content keeps its
@@ -147,10 +147,10 @@ def own_configs(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
         purpose = "config" if key == "bridge" else key
         digest = hashlib.sha256(content).hexdigest()[:12]
         configs[key] = {"file": f"./{file}", "name": f"{prefix}{purpose}_{digest}"}
-    return dump_compose({"version": OWN_VERSION, "configs": configs})
+    return dump_compose({"version": OWN_COMPOSE_VERSION, "configs": configs})
 
 
-def variables(names: Names) -> str:
+def version_variables(names: CurrentNames) -> str:
     """Return ``DB_PASSWORD_VERSION=7`` lines, for ``name: db_password_v${DB_PASSWORD_VERSION:?}``.
 
     An adopted Docker secret may have a name that no variable can express until the next version. A
@@ -223,7 +223,7 @@ def _owners(desired: Desired, swarm: SwarmView) -> dict[str, str]:
     versions = (
         version
         for desired_secret in desired.secrets
-        for version in swarm.mirrors_of(desired.instance, desired_secret.name)
+        for version in swarm.versions_of(desired.instance, desired_secret.name)
     )
     mirrored = {
         docker_secret.name: name_of_file(version.secret, file)
@@ -297,10 +297,18 @@ def _secrets_used_by_stacks(desired: Desired, swarm: SwarmView) -> Iterator[tupl
     """Yield stack and secret for each of the bridge's files in a service of a stack."""
     secret_by_id = {
         version.id: version.secret
-        for version in swarm.mirrors
+        for version in swarm.versions
         if version.instance == desired.instance
     }
     for service in swarm.services:
         for reference in service.references:
             if service.stack and reference.secret_id in secret_by_id:
                 yield service.stack, name_of_file(secret_by_id[reference.secret_id], reference.file)
+
+
+# Former names, which are released.
+Names = CurrentNames
+merged = merge_names
+override = compose_override
+own_configs = own_configs_override
+variables = version_variables

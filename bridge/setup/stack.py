@@ -15,9 +15,9 @@ PREFIX = "vault_"
 """Default prefix of the names of the bridge's own Docker secrets."""
 
 
-def template() -> str:
+def documented_stack_text() -> str:
     """Return the stack as it is documented: for a login with AppRole, and a private CA."""
-    return stack(Answers(address="", method="approle", ca="ca.pem"))
+    return stack_text(Answers(address="", method="approle", ca="ca.pem"))
 
 
 def docker_secrets(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
@@ -28,7 +28,7 @@ def docker_secrets(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
     return {purpose: answers.names_in_stack.get(purpose, f"{prefix}{purpose}") for purpose in parts}
 
 
-def stack(
+def stack_text(
     answers: Answers,
     prefix: str = PREFIX,
     config: str = "bridge.yaml",
@@ -110,3 +110,8 @@ def secret_commands(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:
         )
         for purpose, secret in docker_secrets(answers, prefix).items()
     )
+
+
+# Former names, which are released.
+template = documented_stack_text
+stack = stack_text

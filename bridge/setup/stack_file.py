@@ -8,20 +8,20 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from bridge.decide.services.guess import TIMER_DELAY
-from bridge.errors import NOT_UNDERSTOOD, ConfigError, Problem
+from bridge.decide.services.worker_guess import MIN_TIMER_RESTART_DELAY
+from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.durations import duration
 from bridge.runtime.text_files import MIB
 from bridge.setup.databases import seems_a_database, seems_a_redis
 
 Key = tuple[str | int, ...]
-Locate = Callable[[str], Problem]
+Locate = Callable[[str], ConfigProblem]
 """Turns a message into a problem with the file, line and key of one entry."""
 
 _UNSET = re.compile(r"\$\{(\w+)\}")
 _UNSET_VERSION = re.compile(r"[_.-](?:v\$\{\w+\}|\$\{(?:\w*_)?(?i:v|ver|rev|\w*version)\})\Z")
 _FILE_FIELDS = ("target", "uid", "gid", "mode")
-_UNFOLLOWED = (
+_NOT_FOLLOWED_NOTE = (
     "left out, since `docker stack deploy` does not support it. Name the output of"
     " `docker compose config` instead, as from `docker compose -p STACK config > merged.yml`"
 )
@@ -47,7 +47,7 @@ class StackSecret:
 
     def known_name(self) -> str:
         """Return the name, less a version that is an unset variable. Raises ``ConfigError``."""
-        return resolved(_UNSET_VERSION.sub("", self.name), self.locate)
+        return require_resolved(_UNSET_VERSION.sub("", self.name), self.locate)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class StackReference:
     locate: Locate
 
 
-def resolved(text: str, locate: Locate) -> str:
+def require_resolved(text: str, locate: Locate) -> str:
     """Return a text if all its variables had a value. Raises ``ConfigError``."""
     if names := _UNSET.findall(text):
         message = (
@@ -92,8 +92,8 @@ class Stack:
     version: str = ""
     secrets: dict[str, StackSecret] = field(default_factory=dict)
     services: dict[str, list[StackReference]] = field(default_factory=dict)
-    notes: list[Problem] = field(default_factory=list)
-    unfollowed: list[Problem] = field(default_factory=list, kw_only=True)
+    notes: list[ConfigProblem] = field(default_factory=list)
+    unfollowed: list[ConfigProblem] = field(default_factory=list, kw_only=True)
     redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     workers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
@@ -102,7 +102,7 @@ class Stack:
     def add(
         self,
         data: Mapping[str, Any],
-        problem: Callable[[Key, str], Problem],
+        problem: Callable[[Key, str], ConfigProblem],
         environ: Mapping[str, str],
     ) -> None:
         """Merge in the next file, whose scalars are as written. Raises ``ConfigError``."""
@@ -111,25 +111,25 @@ class Stack:
         self.name = file.text(data.get("name"), ("name",)) or self.name
         self.version = self.version or file.text(data.get("version"), ("version",))
         if "include" in data:
-            self._leave_out(problem(("include",), _UNFOLLOWED))
+            self._leave_out(problem(("include",), _NOT_FOLLOWED_NOTE))
         for key, definition in file.mapping(data.get("secrets"), ("secrets",)).items():
             self.secrets[key] = file.secret(key, definition)
         for service, definition in file.mapping(data.get("services"), ("services",)).items():
             at = ("services", service)
             settings = file.mapping(definition, at)
             if "extends" in settings:
-                self._leave_out(problem((*at, "extends"), _UNFOLLOWED))
+                self._leave_out(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
             if seems_a_database(settings):
                 self.databases[service] = partial(problem, at)
             elif seems_a_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
-            if _restart_delay(settings) >= TIMER_DELAY:
+            if _restart_delay(settings) >= MIN_TIMER_RESTART_DELAY:
                 self.workers[service] = partial(problem, at)
             references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = self._merged(earlier, references) if earlier else references
 
-    def _leave_out(self, note: Problem) -> None:
+    def _leave_out(self, note: ConfigProblem) -> None:
         self.notes.append(note)
         self.unfollowed.append(note)
 
@@ -171,15 +171,15 @@ def _restart_delay(service: Mapping[str, Any]) -> float:
     try:
         policy = service["deploy"]["restart_policy"]
         return duration(policy["delay"]) if policy.get("condition", "any") == "any" else 0.0
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return 0.0
 
 
 @dataclass(frozen=True, slots=True)
 class _File:
-    problem: Callable[[Key, str], Problem]
+    problem: Callable[[Key, str], ConfigProblem]
     environ: Mapping[str, str]
-    notes: list[Problem]
+    notes: list[ConfigProblem]
 
     def _error(self, at: Key, message: str) -> ConfigError:
         return ConfigError((self.problem(at, message),))
@@ -202,7 +202,7 @@ class _File:
             raise self._error(at, str(error)) from None
 
     def _resolved_text(self, value: object, at: Key) -> str:
-        return resolved(self.text(value, at), partial(self.problem, at))
+        return require_resolved(self.text(value, at), partial(self.problem, at))
 
     def secret(self, key: str, value: object) -> StackSecret:
         at = ("secrets", key)
@@ -297,3 +297,7 @@ def _value(expression: str, environ: Mapping[str, str], unset: Callable[[str], s
     if operator and not unset:
         raise ValueError(f"the required variable {name} has no value")
     return unset(name) if unset else ""
+
+
+# Former names, which are released.
+resolved = require_resolved

@@ -9,15 +9,15 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from bridge.config.include import read_whole
-from bridge.config.yaml_file import read_any
+from bridge.config.include import read_with_includes
+from bridge.config.yaml_file import parse_yaml_text
 from bridge.errors import Exit
 from bridge.model.reporting.findings import Finding, Level
 from bridge.runtime.text_files import decode
-from bridge.setup.first_config import HTTP
-from bridge.setup.loopback import LOOPBACK_ADVICE, is_own_container
+from bridge.setup.first_config import HTTP_CONFIG_LINE
+from bridge.setup.loopback import LOOPBACK_ADVICE, reaches_only_own_container
 from bridge.sidecar.confinement import Confinement
-from bridge.sidecar.deployment import CONFIG, Deployment
+from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, Deployment
 from bridge.sidecar.engine import container_of
 from bridge.sidecar.stand_in import stand_in_name
 
@@ -25,7 +25,7 @@ _USER = 65532
 _SYSTEM_CAS = "/etc/ssl/certs/ca-certificates.crt"
 
 
-def excusing_database(finding: Finding) -> Finding:
+def downgrade_unreachable_database(finding: Finding) -> Finding:
     """Return an unreachable database as a warning, and any other finding as it is."""
     if finding.unreachable and finding.code == Exit.HELD:
         return replace(finding, level=Level.WARNING, code=Exit.DONE)
@@ -39,11 +39,11 @@ def with_networks(finding: Finding, deployment: Deployment) -> Finding:
         return finding
     if stand_in_name() is None:
         # An earlier release's launcher runs the upgrade, and may have used the machine's network.
-        return excusing_database(finding)
+        return downgrade_unreachable_database(finding)
     joined = deployment.stack.networking.networks
     message = f"{finding.message}. The bridge's networks: {', '.join(sorted(joined))}"
     hosts_networks = deployment.engine.networks_of(host)
-    if is_own_container(host):
+    if reaches_only_own_container(host):
         message += f". There, {host} is the bridge's own container"
     elif hosts_networks and joined.isdisjoint(hosts_networks):
         message += (
@@ -77,12 +77,15 @@ def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
 
 def _file_problems(deployment: Deployment, config: str) -> Iterator[tuple[str, str]]:
     settings = deployment.configuration.settings
-    named = dict(_file_keys(read_whole(config).data, ()))
+    named = dict(_file_keys(read_with_includes(config).data, ()))
     if settings.docker.host.startswith("unix://"):
         named["docker.host"] = settings.docker.host.removeprefix("unix://")
     for key, file in named.items():
-        path = str(Path(CONFIG).parent / file)
-        if not deployment.stack.provides(path) and path not in (*deployment.rotated, _SYSTEM_CAS):
+        path = str(Path(CONFIG_PATH_IN_TASK).parent / file)
+        if not deployment.stack.provides(path) and path not in (
+            *deployment.rotated_references,
+            _SYSTEM_CAS,
+        ):
             stack_file = deployment.launcher.stack_file
             yield (
                 key,
@@ -102,10 +105,10 @@ def _audit_problems(deployment: Deployment, confinement: Confinement) -> Iterato
 
 def _proxy_problems(deployment: Deployment, confinement: Confinement) -> Iterator[tuple[str, str]]:
     socket, user = deployment.stack.proxy_socket, deployment.stack.proxy_user
-    if not socket or not (confinement.remaps or confinement.selinux):
+    if not socket or not (confinement.uses_userns_remap or confinement.selinux):
         return
     if deployment.engine.denies_socket(socket, user, deployment.image_id):
-        yield f"{deployment.launcher.stack}_proxy", confinement.denial(socket)
+        yield f"{deployment.launcher.stack}_proxy", confinement.socket_denied_message(socket)
 
 
 def _file_keys(data: object, keys: tuple[str, ...]) -> Iterator[tuple[str, str]]:
@@ -125,11 +128,11 @@ def _may_write(path: Path, uid: int, gid: int) -> bool:
 
 def _address_problems(deployment: Deployment) -> Iterator[tuple[str, str]]:
     settings = deployment.configuration.settings
-    if is_own_container(urlsplit(settings.vault.address).hostname or ""):
+    if reaches_only_own_container(urlsplit(settings.vault.address).hostname or ""):
         yield "vault.address", LOOPBACK_ADVICE
     http = settings.http
     if deployment.stack.publishes and not (http and http.token_file and not http.local):
-        yield "http", f"the stack publishes the status page, so it needs `{HTTP}`"
+        yield "http", f"the stack publishes the status page, so it needs `{HTTP_CONFIG_LINE}`"
 
 
 def _instance_problems(deployment: Deployment) -> Iterator[tuple[str, str]]:
@@ -143,6 +146,8 @@ def _instance_problems(deployment: Deployment) -> Iterator[tuple[str, str]]:
         )
         yield "instance", message
     if deployment.deployed_content:
-        former = read_any(CONFIG, decode(deployment.deployed_content)).data.get("instance")
+        former = parse_yaml_text(CONFIG_PATH_IN_TASK, decode(deployment.deployed_content)).data.get(
+            "instance"
+        )
         if (former := str(former or "default")) != instance:
             yield "instance", f"it was {former}: no bridge would renew that instance's leases"

@@ -37,14 +37,16 @@ class Confinement:
         return cls(selinux=selinux)
 
     @property
-    def remaps(self) -> bool:
+    def uses_userns_remap(self) -> bool:
         """Whether the engine runs with `userns-remap`."""
         return self.root != (0, 0)
 
-    def denial(self, socket: str) -> str:
+    remaps = uses_userns_remap  # released name
+
+    def socket_denied_message(self, socket: str) -> str:
         """Return the message for a proxy that may not open a socket: each cause and its remedy."""
         causes = []
-        if self.remaps:
+        if self.uses_userns_remap:
             command = shell("chown", str(self.root[0]), socket)
             causes.append(f"with userns-remap it is not root, so run `{command}` on each manager")
         if self.selinux:
@@ -52,3 +54,5 @@ class Confinement:
         return (
             f"it may not open {socket}: {'; '.join(causes)}. Or run the bridge with systemd: {PAGE}"
         )
+
+    denial = socket_denied_message  # released name

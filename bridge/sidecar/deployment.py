@@ -10,23 +10,23 @@ from pathlib import Path
 
 from bridge import encode
 from bridge.config import Configuration, load
-from bridge.config.include import read_whole
-from bridge.config.one_file import one_file, written
+from bridge.config.include import read_with_includes
+from bridge.config.one_file import merged_configuration, to_yaml
 from bridge.encode.yaml import dump_compose
-from bridge.errors import ConfigError, Problem
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.stored.docker_secret import SECRET, is_part
-from bridge.model.swarm.service import GUARD
+from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.versions.labels import INSTANCE, origin_of
-from bridge.report.policy.engine import haproxy
+from bridge.report.policy.engine import haproxy_config
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.setup.first_config import MOUNTED
+from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 from bridge.sidecar import guarding, publishing
-from bridge.sidecar.engine import Engine, Json, container_spec, mounted_secrets, secret_path
+from bridge.sidecar.engine import Json, OperatorEngine, container_spec, mounted_secrets, secret_path
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import Origin, digest_of, stale_copy_warning
-from bridge.sidecar.stack_file import StackSecret, read_stack
+from bridge.sidecar.origin import DeployOrigin, digest_of, stale_copy_warning
+from bridge.sidecar.stack_file import BridgeStackSecret, read_stack
 
-CONFIG = "/etc/vault-bridge/bridge.yaml"
+CONFIG_PATH_IN_TASK = "/etc/vault-bridge/bridge.yaml"
 """The configuration's path in a task."""
 
 IMAGE_ID = "vault-bridge-image-id"
@@ -34,14 +34,14 @@ IMAGE_ID = "vault-bridge-image-id"
 
 HAPROXY = "haproxy:3.0"
 
-GENERATED = "change nothing by hand"
+GENERATED_MARKER = "change nothing by hand"
 """Marks HAProxy rules as generated, so that a deploy updates them."""
 
 
 def config_content(file: str) -> bytes:
     """Return a configuration as the single file that a task gets. Raises ``ConfigError``."""
-    if read_whole(file).data.get("include"):
-        return written(one_file(file, None)).encode()
+    if read_with_includes(file).data.get("include"):
+        return to_yaml(merged_configuration(file, None)).encode()
     return read_bytes(file)
 
 
@@ -58,7 +58,7 @@ def adopt_environment(variables: Mapping[str, str]) -> None:
 def install_secrets(contents: Mapping[str, bytes]) -> None:
     """Write secrets to their paths in a task. The launcher mounts a private tmpfs there."""
     for path, content in contents.items():
-        if Path(os.path.normpath(path)).is_relative_to(MOUNTED):
+        if Path(os.path.normpath(path)).is_relative_to(MOUNTED_SECRETS_FOLDER):
             Path(path).parent.mkdir(parents=True, exist_ok=True)
             Path(path).touch(0o600)
             Path(path).write_bytes(content)
@@ -67,9 +67,9 @@ def install_secrets(contents: Mapping[str, bytes]) -> None:
 def updated_rules(present: str, generated: str) -> str:
     """Return this version's rules for HAProxy, with the optional rules that were turned on.
 
-    Rules without the mark ``GENERATED`` are the operator's own, and stay.
+    Rules without the mark ``GENERATED_MARKER`` are the operator's own, and stay.
     """
-    if present and GENERATED not in present:
+    if present and GENERATED_MARKER not in present:
         return present
     for line in map(str.strip, present.splitlines()):
         if line.startswith("http-request allow"):
@@ -85,7 +85,7 @@ class Deployment:
         service: The bridges' service; None before the first deploy.
     """
 
-    def __init__(self, engine: Engine, launcher: Launcher, config: str) -> None:
+    def __init__(self, engine: OperatorEngine, launcher: Launcher, config: str) -> None:
         self.engine = engine
         self.launcher = launcher
         self.stack = read_stack(launcher.stack_file, os.environ)
@@ -95,10 +95,10 @@ class Deployment:
         self.services = engine.services(launcher.stack)
         self.service = self.services.get(launcher.service)
         self.image_id: str = engine.api.inspect_image(launcher.image)["Id"]
-        self.deployed_content = engine.config(self.service, CONFIG)
+        self.deployed_content = engine.config(self.service, CONFIG_PATH_IN_TASK)
 
     @cached_property
-    def rotated(self) -> dict[str, Json]:
+    def rotated_references(self) -> dict[str, Json]:
         """References that the bridge gave its own service, by path. A deploy must keep them."""
         docker_secrets, desired = self.engine.secrets(), self.configuration.desired
         names = {secret.name for secret in desired.secrets}
@@ -112,11 +112,13 @@ class Deployment:
                 references[secret_path(reference["File"]["Name"])] = reference
         return references
 
+    rotated = property(lambda self: self.rotated_references)  # released name
+
     def read_secrets(self) -> dict[str, bytes]:
         """Return the secrets that a new task would have, by their paths."""
         secrets, launcher = self.stack.secrets, self.launcher
         names = {path: secret.name for path, secret in secrets.items() if secret.name}
-        names |= mounted_secrets({"Secrets": self.rotated.values()})
+        names |= mounted_secrets({"Secrets": self.rotated_references.values()})
         deployed, files = mounted_secrets(container_spec(self.service)), {}
         for path, file in ((path, secret.file) for path, secret in secrets.items() if secret.file):
             if path in deployed and not os.access(file, os.R_OK):  # only root reads the token
@@ -126,11 +128,11 @@ class Deployment:
         return files | self.engine.read_secrets(names, self.service, launcher.stack, launcher.image)
 
     @cached_property
-    def rules(self) -> dict[str, tuple[Path, str, str]]:
+    def haproxy_rules(self) -> dict[str, tuple[Path, str, str]]:
         """Each HAProxy's rules as file, present content and new content, by service key."""
-        wanted = {} if self.stack.guarded else {"proxy": ("haproxy.cfg", haproxy())}
+        wanted = {} if self.stack.guarded else {"proxy": ("haproxy.cfg", haproxy_config())}
         if http := self.configuration.settings.http:
-            text = publishing.rules(http.port, tls=bool(http.cert_file))
+            text = publishing.status_haproxy_config(http.port, tls=bool(http.cert_file))
             wanted[publishing.SERVICE] = publishing.RULES, text
         rules = {}
         for key, (name, generated) in wanted.items():
@@ -140,23 +142,29 @@ class Deployment:
                 rules[key] = file, present, updated_rules(present, generated)
         return rules
 
+    rules = property(lambda self: self.haproxy_rules)  # released name
+
     @cached_property
-    def origin(self) -> Origin:
+    def origin(self) -> DeployOrigin:
         """The files that a deploy would apply, and their folder."""
         files = [self.launcher.stack_file, *(secret.file for secret in self._tokens())]
-        contents = [self.content, *(text.encode() for _, _, text in self.rules.values())]
+        contents = [self.content, *(text.encode() for _, _, text in self.haproxy_rules.values())]
         contents += [_read_file(file) for file in files if file and os.access(file, os.R_OK)]
         stack_file = digest_of(_read_file(self.launcher.stack_file))
-        return Origin(digest_of(*contents), self.launcher.place, stack_file)
+        return DeployOrigin(digest_of(*contents), self.launcher.host_and_folder, stack_file)
 
-    def staleness(self) -> str | None:
+    def stale_folder_warning(self) -> str | None:
         """Return a warning if another folder changed the stack since this one was copied."""
-        deployed = Origin.of(self.service)
-        if deployed is None or not self.origin.would_undo(deployed, self.launcher.read_record()):
+        deployed = DeployOrigin.of(self.service)
+        if deployed is None or not self.origin.would_undo_deployed_edit(
+            deployed, self.launcher.read_deployed_digest()
+        ):
             return None
         return stale_copy_warning(deployed)
 
-    def _tokens(self) -> list[StackSecret]:
+    staleness = stale_folder_warning  # released name
+
+    def _tokens(self) -> list[BridgeStackSecret]:
         return [secret for secret in self.stack.secrets.values() if secret.key == publishing.TOKEN]
 
     def deployed_image(self, key: str) -> str:
@@ -167,7 +175,7 @@ class Deployment:
     def deployed_haproxy(self) -> str:
         """Return the image of HAProxy that the stack runs; empty if it runs none."""
         proxy = self.services.get(f"{self.launcher.stack}_{guarding.SERVICE}")
-        is_guard = proxy and GUARD in (proxy["Spec"].get("Labels") or {})
+        is_guard = proxy and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
         return self.deployed_image(publishing.SERVICE if is_guard else guarding.SERVICE)
 
     def write(self, folder: Path, images: Mapping[str, str], *, registry_auth: bool) -> None:
@@ -189,7 +197,7 @@ class Deployment:
 
     def _override(self, folder: Path) -> Json:
         """Return a Compose file that names Docker configs by content, since they are immutable."""
-        contents = {key: text.encode() for key, (_, _, text) in self.rules.items()}
+        contents = {key: text.encode() for key, (_, _, text) in self.haproxy_rules.items()}
         configs = {}
         for key, content in (contents | {"bridge": self.content}).items():
             (folder / key).write_bytes(content)
@@ -218,7 +226,7 @@ class Deployment:
             if secret.file
         }
         added = []
-        for path, reference in self.rotated.items():
+        for path, reference in self.rotated_references.items():
             key = name = reference["SecretName"]
             if path in self.stack.secrets:
                 key = self.stack.secrets[path].key
@@ -238,5 +246,5 @@ def _read_file(file: Path) -> bytes:
     try:
         return read_bytes(file)
     except OSError as error:
-        problem = Problem(str(file), 0, "", f"cannot be read ({error.strerror})")
+        problem = ConfigProblem(str(file), 0, "", f"cannot be read ({error.strerror})")
         raise ConfigError((problem,)) from None

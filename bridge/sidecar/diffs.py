@@ -5,8 +5,8 @@ from __future__ import annotations
 from difflib import unified_diff
 from typing import Any
 
-from bridge.config.one_file import written
-from bridge.config.yaml_file import read_any
+from bridge.config.one_file import to_yaml
+from bridge.config.yaml_file import parse_yaml_text
 from bridge.errors import ConfigError
 
 
@@ -24,7 +24,7 @@ def configuration_diff(old: str, new: str) -> list[str]:
     name = "configuration"
     as_written = text_diff(name, old, new)
     try:
-        texts = [written(_sorted_keys(read_any(name, text).data)) for text in (old, new)]
+        texts = [to_yaml(_sorted_keys(parse_yaml_text(name, text).data)) for text in (old, new)]
     except ConfigError:
         return as_written  # a stack that was deployed by hand may have any text
     return min(as_written, text_diff(name, *texts), key=len)

@@ -14,33 +14,33 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.versions.labels import PREFIX
 from bridge.runtime.text_files import read_bytes
-from bridge.sidecar.deployment import CONFIG, config_content
-from bridge.sidecar.engine import Engine
+from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, config_content
+from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import Origin, digest_of, stale_copy_warning
+from bridge.sidecar.origin import DeployOrigin, digest_of, stale_copy_warning
 
 
-def undeployed_edit(engine: Engine, launcher: Launcher, config: Path) -> str | None:
+def undeployed_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> str | None:
     """Return what differs between the files and the running stack, with the next step."""
     if not os.access(config, os.R_OK):
         return None  # a remote manager has no copy of the folder
     service = engine.services(launcher.stack).get(launcher.service)
     if service is None:
         return f"the stack {launcher.stack} is not deployed; `vault-bridge deploy` starts it"
-    deployed = Origin.of(service)
-    if _is_config_edited(config, engine.config(service, CONFIG)):
+    deployed = DeployOrigin.of(service)
+    if _is_config_edited(config, engine.config(service, CONFIG_PATH_IN_TASK)):
         difference = f"the running bridge has another configuration than {config}"
     elif deployed and _is_stack_file_edited(launcher.stack_file, deployed):
         difference = f"the running bridge has another stack file than {launcher.stack_file}"
     else:
         return None
-    edited = Origin("other than the deployed files", launcher.place)
-    if deployed and edited.would_undo(deployed, launcher.read_record()):
+    edited = DeployOrigin("other than the deployed files", launcher.host_and_folder)
+    if deployed and edited.would_undo_deployed_edit(deployed, launcher.read_deployed_digest()):
         return stale_copy_warning(deployed)
     return f"{difference}. `vault-bridge deploy` applies it"
 
 
-def awaits_adoption(engine: Engine, entries: Iterable[DesiredSecret]) -> bool:
+def awaits_adoption(engine: OperatorEngine, entries: Iterable[DesiredSecret]) -> bool:
     """Return whether a Docker secret that no bridge manages is named after one of the entries."""
     entries = tuple(entries)
     for name, secret in engine.secrets().items():
@@ -59,7 +59,7 @@ def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:
         return True  # the deployed one is valid
 
 
-def _is_stack_file_edited(stack_file: Path, deployed: Origin) -> bool:
+def _is_stack_file_edited(stack_file: Path, deployed: DeployOrigin) -> bool:
     if deployed.stack_file is None:
         return False  # an earlier release deployed it
     try:

@@ -17,10 +17,10 @@ import requests
 from docker.utils import parse_repository_tag
 
 from bridge.errors import SwarmRefused, SwarmUnreachable
-from bridge.model.cycle.leadership import Holder, lease_config_name
-from bridge.model.swarm.service import STACK
+from bridge.model.cycle.leadership import LeaderLeaseHolder, lease_config_name
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.text.masking import mask_engine_text
-from bridge.setup.first_config import MOUNTED
+from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 
 Json = dict[str, Any]
 
@@ -36,11 +36,11 @@ START_TIMEOUT = 60.0
 
 
 @contextmanager
-def open_engine(host: str = SOCKET, *, timeout: int = 60) -> Iterator[Engine]:
+def open_engine(host: str = SOCKET, *, timeout: int = 60) -> Iterator[OperatorEngine]:
     """Connect to the local engine. The SDK's errors in the block become ``SwarmUnreachable``."""
     try:
         with closing(docker.APIClient(base_url=host, version="auto", timeout=timeout)) as api:
-            yield Engine(api)
+            yield OperatorEngine(api)
     except (docker.errors.DockerException, requests.RequestException) as error:
         why = mask_engine_text(str(getattr(error, "explanation", None) or error))
         raise SwarmUnreachable(f"the engine cannot be used: {why}") from None
@@ -53,7 +53,7 @@ def container_spec(service: Json | None) -> Json:
 
 def secret_path(target: str) -> str:
     """Return the path in a task of a secret with this target."""
-    return str(PurePosixPath(MOUNTED, target))
+    return str(PurePosixPath(MOUNTED_SECRETS_FOLDER, target))
 
 
 def mounted_secrets(container: Json) -> dict[str, str]:
@@ -69,7 +69,7 @@ def container_of(task: Json) -> str:
     return str((task["Status"].get("ContainerStatus") or {}).get("ContainerID", ""))
 
 
-class Engine:
+class OperatorEngine:
     """A manager's engine.
 
     Attributes:
@@ -81,7 +81,7 @@ class Engine:
 
     def services(self, stack: str) -> dict[str, Json]:
         """Return the services of a stack by name, with their numbers of tasks."""
-        services = self.api.services(filters={"label": f"{STACK}={stack}"}, status=True)
+        services = self.api.services(filters={"label": f"{STACK_LABEL}={stack}"}, status=True)
         return {service["Spec"]["Name"]: service for service in services}
 
     def tasks(self, service: Json) -> list[Json]:
@@ -121,13 +121,13 @@ class Engine:
         with suppress(docker.errors.APIError):
             self.api.remove_network(name)
 
-    def leader(self, instance: str) -> Holder | None:
+    def leader(self, instance: str) -> LeaderLeaseHolder | None:
         """Return the bridge that leads an instance, if any."""
         try:
             config = self.api.inspect_config(lease_config_name(instance))
         except docker.errors.NotFound:
             return None
-        holder = Holder.read(config["Spec"].get("Labels") or {})
+        holder = LeaderLeaseHolder.read(config["Spec"].get("Labels") or {})
         return holder if holder and holder.leads(time.time()) else None
 
     def roll_back(self, service: Json) -> bool:
@@ -140,7 +140,7 @@ class Engine:
         answer.raise_for_status()
         return True
 
-    def pinned(self, image: str, published: Collection[str] = ()) -> str:
+    def image_with_digest(self, image: str, published: Collection[str] = ()) -> str:
         """Return a local image's name with its digest, if a registry has it.
 
         Args:
@@ -159,7 +159,9 @@ class Engine:
                 return f"{image}@{digest}"
         return image
 
-    def keep(self, image: str, stack: str) -> None:
+    pinned = image_with_digest  # released name
+
+    def tag_pinned_image(self, image: str, stack: str) -> None:
         """Give a pinned image a tag of its own, if it would lose its digest with its present tag.
 
         The containerd image store finds a digest only through a name in the same repository.
@@ -168,6 +170,8 @@ class Engine:
         if digest and digest == self.api.inspect_image(image)["Id"]:
             repository, _ = parse_repository_tag(name)
             self.api.tag(digest, repository, f"{stack}-{digest.partition(':')[2][:12]}")
+
+    keep = tag_pinned_image  # released name
 
     def denies_socket(self, socket: str, user: str, image: str) -> bool:
         """Return whether a container that is confined like a task may not open a socket here."""
@@ -276,8 +280,12 @@ class Engine:
         template = self.idle_task(image, 120, {"Secrets": references})
         # With the stack's label, `docker stack rm` also removes what a killed command left.
         name = f"vault-bridge-command-{uuid.uuid4().hex[:8]}"
-        service = self.api.create_service(template, name=name, labels={STACK: stack})
+        service = self.api.create_service(template, name=name, labels={STACK_LABEL: stack})
         try:
             yield service
         finally:
             self.api.remove_service(service["ID"])
+
+
+# Former names, which are released.
+Engine = OperatorEngine

@@ -5,19 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.sidecar.deployment import name_prefix
-from bridge.sidecar.engine import Engine
+from bridge.sidecar.engine import OperatorEngine
 
 
-def own_configs(engine: Engine, stack: str) -> list[str]:
+def own_configs(engine: OperatorEngine, stack: str) -> list[str]:
     """Return the ids of the Docker configs that `deploy` has created for a stack."""
     own_name = re.compile(re.escape(name_prefix(stack)) + "(bridge|proxy|status)_[0-9a-f]{12}")
-    configs = engine.api.configs(filters={"label": f"{STACK}={stack}"})
+    configs = engine.api.configs(filters={"label": f"{STACK_LABEL}={stack}"})
     return [config["ID"] for config in configs if own_name.fullmatch(config["Spec"]["Name"])]
 
 
-def remove_unused(engine: Engine, config_ids: Iterable[str]) -> None:
+def remove_unused(engine: OperatorEngine, config_ids: Iterable[str]) -> None:
     """Remove those of the Docker configs that no service has, or could be rolled back to."""
     unused = set(config_ids)
     for service in engine.api.services():

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import re
 
-from bridge.model.swarm.service import GUARD
+from bridge.model.swarm.service import GUARD_LABEL
 from bridge.setup.stack import stack_part
 
 SERVICE = "proxy"
 
 _HAPROXY_SERVICE = re.compile(r"^  proxy:.*\n(?:(?: {0,2}(?:#.*)?\n)* {3}.*\n)+", re.MULTILINE)
-_MARK = re.compile(rf"^[^#\n]*\b{GUARD}\b", re.MULTILINE)
+_MARK = re.compile(rf"^[^#\n]*\b{GUARD_LABEL}\b", re.MULTILINE)
 
 
 def is_guarded(stack: str) -> bool:
@@ -22,7 +22,7 @@ def is_guarded(stack: str) -> bool:
     return _MARK.search(stack) is not None
 
 
-def guarded(stack: str) -> str | None:
+def stack_with_guard(stack: str) -> str | None:
     """Return a stack with the guard, and with all edits outside the proxy's own entries.
 
     Returns:
@@ -40,3 +40,7 @@ def guarded(stack: str) -> str | None:
     return text.replace(
         "2.6 or newer, by digest", "2.6 or newer, by digest; only for `--publish`", 1
     )
+
+
+# Former names, which are released.
+guarded = stack_with_guard

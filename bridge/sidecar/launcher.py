@@ -43,19 +43,21 @@ class Launcher:
         return self.config.with_name("vault-bridge" if stem == "bridge" else f"vault-bridge-{stem}")
 
     @property
-    def record(self) -> Path:
+    def digest_file(self) -> Path:
         """The file with the digest of the files that this folder deployed last."""
         return self.stack_file.with_suffix(".deployed")
 
-    def read_record(self) -> str:
+    record = digest_file  # released name
+
+    def read_deployed_digest(self) -> str:
         """Return the digest in that file; empty if it cannot be read."""
         try:
-            return read_bytes(self.record).decode(errors="replace").strip()
+            return read_bytes(self.digest_file).decode(errors="replace").strip()
         except OSError:
             return ""
 
     @property
-    def place(self) -> str:
+    def host_and_folder(self) -> str:
         """The machine and the folder, as in ``manager-1:/etc/vault-bridge``."""
         return f"{this_host()}:{self.stack_file.parent}"
 

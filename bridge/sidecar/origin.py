@@ -17,7 +17,7 @@ _STACK_FILE = "vault-bridge-deployed-stack-file"
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class DeployOrigin:
     """The source of a deploy.
 
     Attributes:
@@ -31,7 +31,7 @@ class Origin:
     stack_file: str | None = None
 
     @classmethod
-    def of(cls, service: Json | None) -> Origin | None:
+    def of(cls, service: Json | None) -> DeployOrigin | None:
         """Return a service's origin; None unless `vault-bridge deploy` deployed it last."""
         labels = (service["Spec"].get("Labels") or {}) if service else {}
         if _FILES not in labels:
@@ -45,7 +45,7 @@ class Origin:
             labels[_STACK_FILE] = self.stack_file
         return labels
 
-    def would_undo(self, deployed: Origin, base: str) -> bool:
+    def would_undo_deployed_edit(self, deployed: DeployOrigin, base: str) -> bool:
         """Return whether these files may lack an edit that is deployed.
 
         Args:
@@ -55,15 +55,21 @@ class Origin:
             return False  # its record is missing after a timeout, or in a fresh checkout
         return deployed.files not in (self.files, base)
 
+    would_undo = would_undo_deployed_edit  # released name
+
 
 def digest_of(*contents: bytes) -> str:
     """Return the digest of files, as an origin records it."""
     return hashlib.sha256(b"\0".join(contents)).hexdigest()[:16]
 
 
-def stale_copy_warning(deployed: Origin) -> str:
+def stale_copy_warning(deployed: DeployOrigin) -> str:
     """Return the warning for a folder whose deploy would undo the change from another."""
     return (
         f"this folder is a stale copy: the stack was changed from {deployed.folder} since,"
         " and a deploy from here would undo that. Copy that folder here, and repeat your edit"
     )
+
+
+# Former names, which are released.
+Origin = DeployOrigin

@@ -9,12 +9,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from bridge.errors import BridgeError, Exit, SwarmUnreachable
-from bridge.model.cycle.leadership import Holder
-from bridge.model.swarm.service import GUARD
+from bridge.model.cycle.leadership import LeaderLeaseHolder
+from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.text.masking import mask_engine_text
 from bridge.sidecar import guarding
-from bridge.sidecar.deployment import CONFIG, IMAGE_ID, Deployment
-from bridge.sidecar.engine import Engine, Json, container_of, container_spec, open_engine
+from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, IMAGE_ID, Deployment
+from bridge.sidecar.engine import Json, OperatorEngine, container_of, container_spec, open_engine
 from bridge.sidecar.launcher import Launcher
 
 _MAX_FAILURES = 3
@@ -40,7 +40,7 @@ class DeployUnfinished(BridgeError):
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Expected:
+class ExpectedDeployment:
     """The state that a deploy must reach.
 
     Attributes:
@@ -56,7 +56,7 @@ class Expected:
     failed: list[str]
 
     @classmethod
-    def of(cls, deployment: Deployment) -> Expected:
+    def of(cls, deployment: Deployment) -> ExpectedDeployment:
         """Record the expectation; call this just before the deploy."""
         tasks = (
             t for service in deployment.services.values() for t in deployment.engine.tasks(service)
@@ -77,7 +77,7 @@ def _task_error(task: Json) -> str:
     return mask_engine_text(str(task["Status"].get("Err", "")))
 
 
-def up_to_date(service: Json, tasks: Sequence[Json]) -> list[Json]:
+def up_to_date_tasks(service: Json, tasks: Sequence[Json]) -> list[Json]:
     """Return the tasks that run with the service's present spec, and are meant to stay."""
     template = service["Spec"]["TaskTemplate"]
     return [
@@ -89,7 +89,7 @@ def up_to_date(service: Json, tasks: Sequence[Json]) -> list[Json]:
     ]
 
 
-def waiting_for(service: Json, tasks: Sequence[Json], earlier: Collection[str]) -> str:
+def why_not_converged(service: Json, tasks: Sequence[Json], earlier: Collection[str]) -> str:
     """Return a message on why a service has not converged; empty once it has.
 
     Args:
@@ -108,7 +108,7 @@ def waiting_for(service: Json, tasks: Sequence[Json], earlier: Collection[str]) 
         raise DeployFailed(f"{name} failed{cause}, and {_STOPPED[state]}", hint=hint)
     if state == "rollback_started":
         return f"{name}: rolling back{cause}"
-    ready = len(up_to_date(service, tasks))
+    ready = len(up_to_date_tasks(service, tasks))
     wanted = service["ServiceStatus"]["DesiredTasks"] or 1  # 0 while a global task is replaced
     if ready >= wanted:
         return "" if state == "completed" else f"{name}: Swarm monitors the new tasks"
@@ -117,9 +117,9 @@ def waiting_for(service: Json, tasks: Sequence[Json], earlier: Collection[str]) 
     return f"{name}: {ready} of {wanted} tasks are ready{cause}"
 
 
-def wait(
-    launcher: Launcher, expected: Expected, timeout: float, log: Callable[[str], None]
-) -> Holder:
+def wait_for_deploy(
+    launcher: Launcher, expected: ExpectedDeployment, timeout: float, log: Callable[[str], None]
+) -> LeaderLeaseHolder:
     """Wait until all services have converged and a new bridge leads; return that leader.
 
     Raises:
@@ -135,7 +135,7 @@ def wait(
             pending, leader = [str(error)], None
         except DeployFailed:
             with suppress(SwarmUnreachable), open_engine() as engine:
-                keep_in_step(engine, launcher, log)
+                roll_back_mismatched_service(engine, launcher, log)
             raise
         if leader:
             return leader
@@ -151,7 +151,9 @@ def wait(
         time.sleep(1)
 
 
-def keep_in_step(engine: Engine, launcher: Launcher, log: Callable[[str], None]) -> None:
+def roll_back_mismatched_service(
+    engine: OperatorEngine, launcher: Launcher, log: Callable[[str], None]
+) -> None:
     """Roll back the guard if Swarm has rolled back only the bridges, or the reverse.
 
     With another configuration than theirs, a guard refuses what the bridges need.
@@ -159,11 +161,11 @@ def keep_in_step(engine: Engine, launcher: Launcher, log: Callable[[str], None])
     names = launcher.service, f"{launcher.stack}_{guarding.SERVICE}"
     for _ in range(_MAX_FAILURES):
         bridge, proxy = map(engine.services(launcher.stack).get, names)
-        if not (bridge and proxy) or _fit(bridge["Spec"], proxy["Spec"]):
+        if not (bridge and proxy) or _are_compatible(bridge["Spec"], proxy["Spec"]):
             return
-        if _is_rolled_back(bridge) and _fit(bridge["Spec"], proxy.get("PreviousSpec")):
+        if _is_rolled_back(bridge) and _are_compatible(bridge["Spec"], proxy.get("PreviousSpec")):
             ahead = proxy
-        elif _is_rolled_back(proxy) and _fit(bridge.get("PreviousSpec"), proxy["Spec"]):
+        elif _is_rolled_back(proxy) and _are_compatible(bridge.get("PreviousSpec"), proxy["Spec"]):
             ahead = bridge
         else:
             break
@@ -177,50 +179,57 @@ def _is_rolled_back(service: Json) -> bool:
     return str((service.get("UpdateStatus") or {}).get("State")).startswith("rollback_")
 
 
-def _fit(bridge: Json | None, proxy: Json | None) -> bool:
+def _are_compatible(bridge: Json | None, proxy: Json | None) -> bool:
     """Return whether two specs exist and work together; HAProxy fits any bridge."""
     if not (bridge and proxy):
         return False
-    return GUARD not in (proxy.get("Labels") or {}) or _release(bridge) == _release(proxy)
+    return GUARD_LABEL not in (proxy.get("Labels") or {}) or _release(bridge) == _release(proxy)
 
 
 def _release(spec: Json) -> tuple[str | None, list[str]]:
     container = spec["TaskTemplate"]["ContainerSpec"]
-    configs = (each for each in container.get("Configs") or () if each["File"]["Name"] == CONFIG)
+    configs = (
+        each
+        for each in container.get("Configs") or ()
+        if each["File"]["Name"] == CONFIG_PATH_IN_TASK
+    )
     return (container.get("Labels") or {}).get(IMAGE_ID), [each["ConfigID"] for each in configs]
 
 
 def _observe(
-    engine: Engine, launcher: Launcher, expected: Expected
-) -> tuple[list[str], Holder | None]:
+    engine: OperatorEngine, launcher: Launcher, expected: ExpectedDeployment
+) -> tuple[list[str], LeaderLeaseHolder | None]:
     """Return messages on the pending work, or else the new leader."""
     services = engine.services(launcher.stack)
     if gone := sorted(set(expected.services) - services.keys()):
         raise DeployFailed(f"somebody removed {', '.join(gone)} meanwhile")
     tasks = {name: engine.tasks(services[name]) for name in expected.services}
-    pending = [waiting_for(services[name], tasks[name], expected.failed) for name in tasks]
+    pending = [why_not_converged(services[name], tasks[name], expected.failed) for name in tasks]
     if any(pending):
         return list(filter(None, pending)), None
     service = services[launcher.service]
     _verify(engine, service, expected)
     proxy = services.get(f"{launcher.stack}_{guarding.SERVICE}")
-    if proxy and not _fit(service["Spec"], proxy["Spec"]):
+    if proxy and not _are_compatible(service["Spec"], proxy["Spec"]):
         raise DeployFailed(
             f"{proxy['Spec']['Name']} runs with another configuration or image than the bridges",
-            hint=f"give it the config `bridge` at {CONFIG}, and deploy again",
+            hint=f"give it the config `bridge` at {CONFIG_PATH_IN_TASK}, and deploy again",
         )
     leader = engine.leader(expected.instance)
-    new_containers = map(container_of, up_to_date(service, tasks[launcher.service]))
+    new_containers = map(container_of, up_to_date_tasks(service, tasks[launcher.service]))
     if leader and leader.container in new_containers:
         return [], leader
     return [f"{launcher.service}: no new bridge leads yet"], None
 
 
-def _verify(engine: Engine, service: Json, expected: Expected) -> None:
+def _verify(engine: OperatorEngine, service: Json, expected: ExpectedDeployment) -> None:
     """Raise ``DeployFailed`` unless the service has the files and the image that were checked."""
     name, container = service["Spec"]["Name"], container_spec(service)
     image = (container.get("Labels") or {}).get(IMAGE_ID)
-    if (image, _digest(engine.config(service, CONFIG))) != (expected.image, expected.config):
+    if (image, _digest(engine.config(service, CONFIG_PATH_IN_TASK))) != (
+        expected.image,
+        expected.config,
+    ):
         raise DeployFailed(
             f"{name} runs with another configuration or image",
             hint="somebody deployed or rolled it back meanwhile",
@@ -236,3 +245,11 @@ def _verify(engine: Engine, service: Json, expected: Expected) -> None:
 
 def _digest(content: bytes | None) -> str:
     return hashlib.sha256(content or b"").hexdigest()
+
+
+# Former names, which are released.
+Expected = ExpectedDeployment
+up_to_date = up_to_date_tasks
+waiting_for = why_not_converged
+wait = wait_for_deploy
+keep_in_step = roll_back_mismatched_service

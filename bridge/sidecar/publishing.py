@@ -56,16 +56,16 @@ backend any
 """
 
 
-def rules(port: int = PORT, *, tls: bool = False) -> str:
+def status_haproxy_config(port: int = PORT, *, tls: bool = False) -> str:
     """Return HAProxy's configuration for bridges that listen on a port."""
     # The health check sends no token, and clients verify the certificate themselves.
     return _RULES.format(listen=PORT, port=port, tls=" check-ssl verify none" * tls)
 
 
-def published(stack: str, port: int) -> str:
+def stack_with_status_service(stack: str, port: int) -> str:
     """Add the service that publishes the page to the text of a stack.
 
-    A released function. ``init`` passes the port to ``bridge.setup.stack.stack`` instead.
+    A released function. ``init`` passes the port to ``bridge.setup.stack.stack_text`` instead.
     """
     token = f'{{source: {TOKEN}, target: {TOKEN}, uid: "65532", gid: "65532", mode: 0400}}'
     service = stack_part("status", port=port)
@@ -76,3 +76,8 @@ def published(stack: str, port: int) -> str:
     ):
         stack = stack.replace(before, after, 1)
     return stack
+
+
+# Former names, which are released.
+rules = status_haproxy_config
+published = stack_with_status_service

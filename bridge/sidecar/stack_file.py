@@ -9,8 +9,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from bridge.config.yaml_file import read
-from bridge.errors import NOT_UNDERSTOOD, ConfigError, Problem
-from bridge.model.swarm.service import GUARD
+from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
+from bridge.model.swarm.service import GUARD_LABEL
 from bridge.setup.stack_file import interpolate
 from bridge.sidecar import publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
@@ -18,7 +18,7 @@ from bridge.sidecar.networking import Networking, external_name
 
 
 @dataclass(frozen=True, slots=True)
-class StackSecret:
+class BridgeStackSecret:
     """A secret of the bridges' service.
 
     Attributes:
@@ -49,7 +49,7 @@ class StackFile:
     services: tuple[str, ...]
     image: str
     environment: Mapping[str, str]
-    secrets: Mapping[str, StackSecret]
+    secrets: Mapping[str, BridgeStackSecret]
     mounts: tuple[str, ...]
     proxy_socket: str | None = None
     proxy_user: str = ""
@@ -94,27 +94,27 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
                 bridge, data.get("networks"), environ.get("BRIDGE_STACK", "bridge")
             ),
         )
-    except NOT_UNDERSTOOD as error:
+    except PARSE_ERRORS as error:
         problem = f"{error} is not defined" if isinstance(error, KeyError) else "it is not valid"
         message = f"{problem}; `vault-bridge init --existing` prints a working stack"
-        raise ConfigError((Problem(str(file), 0, "services.bridge", message),)) from None
+        raise ConfigError((ConfigProblem(str(file), 0, "services.bridge", message),)) from None
 
 
 def _read_substituted(file: Path, environ: Mapping[str, str]) -> Any:
     if not os.path.lexists(file):  # as between `make install` and `init`
         advice = "`vault-bridge init --guard` writes it; add --existing if you have a configuration"
-        raise ConfigError((Problem(str(file), 0, "", f"is not there: {advice}"),))
+        raise ConfigError((ConfigProblem(str(file), 0, "", f"is not there: {advice}"),))
     source = read(str(file))
     if source.problems:
         raise ConfigError(tuple(source.problems))
     try:
         return _substituted(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
     except ValueError as error:
-        raise ConfigError((Problem(str(file), 0, "", str(error)),)) from None
+        raise ConfigError((ConfigProblem(str(file), 0, "", str(error)),)) from None
 
 
 def _is_guard(service: Json) -> bool:
-    return GUARD in _environment((service.get("deploy") or {}).get("labels") or {})
+    return GUARD_LABEL in _environment((service.get("deploy") or {}).get("labels") or {})
 
 
 def _substituted(value: Any, environ: Mapping[str, str]) -> Any:
@@ -152,7 +152,11 @@ def _environment(variables: Json | list[str]) -> dict[str, str]:
     return {name: str(value) for name, value in pairs if value}
 
 
-def _secret(key: str, definition: Json, folder: Path) -> StackSecret:
+def _secret(key: str, definition: Json, folder: Path) -> BridgeStackSecret:
     if name := external_name(key, definition):
-        return StackSecret(key, name=name)
-    return StackSecret(key, file=folder / definition["file"])
+        return BridgeStackSecret(key, name=name)
+    return BridgeStackSecret(key, file=folder / definition["file"])
+
+
+# Former names, which are released.
+StackSecret = BridgeStackSecret

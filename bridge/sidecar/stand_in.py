@@ -12,14 +12,14 @@ import sys
 import time
 from contextlib import ExitStack
 
-from bridge.errors import ConfigError, Problem, SwarmRefused
-from bridge.model.swarm.service import STACK
+from bridge.errors import ConfigError, ConfigProblem, SwarmRefused
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.text.masking import mask_engine_text
-from bridge.sidecar.engine import START_TIMEOUT, Engine, Json, container_of
+from bridge.sidecar.engine import START_TIMEOUT, Json, OperatorEngine, container_of
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.networking import Networking
 
-REPEAT = 75
+REPEAT_EXIT_CODE = 75
 """The exit code that tells the launcher to repeat the command beside the stand-in."""
 
 _LIFETIME = 86_400
@@ -31,7 +31,7 @@ def stand_in_name() -> str | None:
     return os.environ.get("BRIDGE_STAND_IN") or None
 
 
-def join_networks(engine: Engine, launcher: Launcher, wanted: Networking) -> None:
+def join_networks(engine: OperatorEngine, launcher: Launcher, wanted: Networking) -> None:
     """Return if this command has the wanted networks, or cannot get them; else exit to repeat it.
 
     Raises:
@@ -41,21 +41,21 @@ def join_networks(engine: Engine, launcher: Launcher, wanted: Networking) -> Non
     name, services = stand_in_name(), engine.services(launcher.stack)
     if name is None or name in services:
         return
-    bridge = _borrowed_task(engine, services.get(launcher.service))
+    bridge = _task_sharing_network(engine, services.get(launcher.service))
     if bridge and Networking.of_task(bridge) == wanted:
         return
     _start(engine, launcher, wanted, name)
-    sys.exit(REPEAT)
+    sys.exit(REPEAT_EXIT_CODE)
 
 
-def join_deployed_networks(engine: Engine, launcher: Launcher, service: Json) -> None:
+def join_deployed_networks(engine: OperatorEngine, launcher: Launcher, service: Json) -> None:
     """Do as ``join_networks`` for the running stack, on a manager that has no bridge."""
     tasks = engine.tasks(service)
-    if tasks and not _borrowed_task(engine, service):
+    if tasks and not _task_sharing_network(engine, service):
         join_networks(engine, launcher, Networking.of_task(tasks[-1]))
 
 
-def _borrowed_task(engine: Engine, service: Json | None) -> Json | None:
+def _task_sharing_network(engine: OperatorEngine, service: Json | None) -> Json | None:
     """Return the task of a service whose network this command shares, if any."""
     _, _, container = os.environ.get("BRIDGE_NETWORK_MODE", "").partition("container:")
     if not (container and service):
@@ -63,7 +63,7 @@ def _borrowed_task(engine: Engine, service: Json | None) -> Json | None:
     return next((t for t in engine.tasks(service) if container_of(t).startswith(container)), None)
 
 
-def _start(engine: Engine, launcher: Launcher, wanted: Networking, name: str) -> None:
+def _start(engine: OperatorEngine, launcher: Launcher, wanted: Networking, name: str) -> None:
     existing = {
         network["Name"]: network
         for network in engine.api.networks()
@@ -71,7 +71,8 @@ def _start(engine: Engine, launcher: Launcher, wanted: Networking, name: str) ->
     }
     _require_external(wanted, existing, launcher)
     networks = sorted(wanted.networks & existing.keys())
-    labels = {STACK: launcher.stack}  # so `docker stack rm` removes what a killed launcher left
+    # so `docker stack rm` removes what a killed launcher left
+    labels = {STACK_LABEL: launcher.stack}
     with ExitStack() as undo:
         is_isolated = all(existing[network].get("Internal") for network in networks)
         if is_isolated and wanted.networks - existing.keys():
@@ -95,10 +96,10 @@ def _require_external(wanted: Networking, existing: Json, launcher: Launcher) ->
             f"the swarm has no network {', '.join(missing)}: use a name that"
             " `docker network ls -f scope=swarm` lists, or create it"
         )
-        raise ConfigError((Problem(str(launcher.stack_file), 0, "networks", message),))
+        raise ConfigError((ConfigProblem(str(launcher.stack_file), 0, "networks", message),))
 
 
-def _wait_until_running(engine: Engine, service: Json) -> None:
+def _wait_until_running(engine: OperatorEngine, service: Json) -> None:
     deadline, error = time.monotonic() + START_TIMEOUT, ""
     while not error and time.monotonic() < deadline:
         for task in engine.tasks(service):

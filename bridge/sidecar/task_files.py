@@ -19,14 +19,14 @@ from bridge.operate.locate import ValueInUse
 from bridge.sidecar.engine import open_engine
 
 
-def _engines_copy(container: str, secret_id: str) -> str:
+def _path_in_engine_folder(container: str, secret_id: str) -> str:
     return f"containers/{container}/mounts/secrets/{secret_id}"
 
 
-def read_here(host: str, data_folder: str, value: ValueInUse) -> Iterator[Concealed]:
+def read_local_task_files(host: str, data_folder: str, value: ValueInUse) -> Iterator[Concealed]:
     """Yield each local task's file with a value. One may be cut off, or be an error message."""
     for task in value.files:
-        file = Path(data_folder, _engines_copy(task.container, value.docker.id))
+        file = Path(data_folder, _path_in_engine_folder(task.container, value.docker.id))
         with suppress(OSError):
             yield Concealed(file.read_bytes())
     if not host.startswith("unix://"):
@@ -43,7 +43,7 @@ def archive_command(values: Iterable[ValueInUse], this_node: str) -> str:
     files_by_node: dict[str, list[str]] = {}
     for value in values:
         # With a pattern, the command still works after the task has restarted.
-        file = _engines_copy("*", encode.shell(value.docker.id))
+        file = _path_in_engine_folder("*", encode.shell(value.docker.id))
         files_by_node.setdefault(value.files[0].node, []).append(file)
     commands = []
     for node, files in sorted(files_by_node.items()):

@@ -12,7 +12,7 @@ from bridge.errors import ContentRefused, Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret
 from bridge.model.content.payload import render
-from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
 
@@ -26,7 +26,9 @@ _TERMINATES = re.compile(
 )
 """SQL that closes connections. ``KILL QUERY`` does not: it only aborts a statement."""
 
-TERMINATE = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"
+TERMINATE_CONNECTIONS_SQL = (
+    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"
+)
 
 
 def sql_of(statements: Iterable[str] | None) -> str:
@@ -46,7 +48,7 @@ def closes_connections(statements: Iterable[str] | None) -> bool:
     return bool(_TERMINATES.search(sql_of(statements)))
 
 
-def check_whole_login(source: Source, desired: Desired) -> Iterator[Finding]:
+def check_username_and_password(source: Source, desired: Desired) -> Iterator[Finding]:
     """Report secrets that lack the username or the password of a source that rotates both."""
     secrets = [secret for secret in desired.secrets if secret.source == source]
     omitted = {
@@ -95,7 +97,7 @@ def _omitted_field(contents: Iterable[Content]) -> str:
         return ""  # reported with the configuration
 
 
-def check_rules(vault: Vault, where: str, rules: tuple[Rule, ...]) -> Iterator[Finding]:
+def check_capabilities(vault: Vault, where: str, rules: tuple[Rule, ...]) -> Iterator[Finding]:
     """Report each capability that the bridge's token needs and lacks."""
     try:
         granted = vault.capabilities([rule.path for rule in rules])
@@ -107,18 +109,24 @@ def check_rules(vault: Vault, where: str, rules: tuple[Rule, ...]) -> Iterator[F
     for rule in rules:
         if not rule.is_granted_by(granted[rule.path]):
             message = f"the bridge's token may not {rule.why}"
-            yield Finding(Level.ERROR, where, message + to_grant(rule), Exit.HELD)
+            yield Finding(Level.ERROR, where, message + missing_rules_suffix(rule), Exit.HELD)
 
 
 _ROUND_TO_MINUTES_ABOVE = 120.0
 """Seconds from which durations are written in whole minutes."""
 
-OUTAGE = 900.0
+MIN_OUTAGE_TOLERANCE = 900.0
 """Seconds of an outage of Vault or the bridge that a credential must survive."""
 
 
-def span(seconds: float) -> str:
+def rounded_up_duration(seconds: float) -> str:
     """Format a duration in the configuration's notation, rounded up."""
     return duration_text(
         float(ceil(seconds / 60) * 60 if seconds > _ROUND_TO_MINUTES_ABOVE else ceil(seconds))
     )
+
+
+# Former names, which are released.
+check_whole_login = check_username_and_password
+check_rules = check_capabilities
+span = rounded_up_duration

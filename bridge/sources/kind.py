@@ -47,11 +47,11 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding
 from bridge.model.stored.leased import Leased
-from bridge.model.vault.folder import Apart, Folder, Unit
+from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Identity, Source
-from bridge.sources.validation import Mistakes
+from bridge.sources.validation import ValidationErrors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -70,7 +70,7 @@ count: earlier ones are already revoked, and their users need the next one anywa
 """
 
 
-Together = Mapping[Source, Document] | Apart
+BatchResult = Mapping[Source, Document] | UnbatchedReason
 """The result of reading several sources at once."""
 
 
@@ -96,7 +96,7 @@ class NewCredential:
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
+class PreparedCredential:
     """A credential that may be created now.
 
     Attributes:
@@ -139,7 +139,7 @@ class Kind(ABC, Generic[S, M]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield the errors between the keys of one secret of this kind.
 
         Args:
@@ -149,7 +149,7 @@ class Kind(ABC, Generic[S, M]):
         del name, secret, document
         yield from ()
 
-    def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> Mistakes:
+    def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> ValidationErrors:
         """Yield the errors between several secrets of this kind.
 
         Args:
@@ -180,7 +180,7 @@ class Kind(ABC, Generic[S, M]):
         del source
         return None
 
-    def look_together(self, vault: Vault, unit: Unit, *, patient: bool) -> Together:
+    def look_together(self, vault: Vault, unit: ReadUnit, *, patient: bool) -> BatchResult:
         """Read the metadata of several sources in one folder, with one or a few requests.
 
         Returns:
@@ -228,7 +228,7 @@ class Kind(ABC, Generic[S, M]):
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
-    ) -> Prepared | str:
+    ) -> PreparedCredential | str:
         """Prepare issuing the next credential of a leased source, or return why it must wait.
 
         This step only reads. The leader's lease is renewed between this and the write.
@@ -284,8 +284,13 @@ class Kind(ABC, Generic[S, M]):
 AnyKind = Kind[Any, Any]
 
 
-def keys_of(source: Source, desired: Desired) -> str:
+def config_keys_of(source: Source, desired: Desired) -> str:
     """Return the keys of the secrets and trees with this source, for findings."""
     keys = [f"secrets.{s.name}" for s in desired.secrets if s.source == source]
     keys += [f"trees.{n}" for n, tree in enumerate(desired.trees) if tree.place == source]
     return ", ".join(keys)
+
+
+# Former names, which are released.
+Prepared = PreparedCredential
+keys_of = config_keys_of

@@ -35,7 +35,7 @@ def engine_limit(vault: Vault, source: Source) -> Limit:
 
 def engine_ttls(vault: Vault, source: Source) -> RoleDocument:
     """Return the TTLs of the mount that has a role; 0 for those that are not known."""
-    return vault.leases.roles.effective(_mount_of(source), f"roles/{source.role_name}")
+    return vault.leases.roles.effective_ttls(_mount_of(source), f"roles/{source.role_name}")
 
 
 def _mount_of(source: Source) -> str:

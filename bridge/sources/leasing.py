@@ -10,12 +10,12 @@ from bridge.model.stored.leased import lease_labels
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.labels import TTL
 from bridge.model.versions.source import Source
-from bridge.sources.kind import InUse, Kind, M, NewCredential, Prepared, S
-from bridge.sources.validation import Mistakes, mapping
+from bridge.sources.kind import InUse, Kind, M, NewCredential, PreparedCredential, S
+from bridge.sources.validation import ValidationErrors, as_mapping
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
-    from bridge.servers.vault.leases import Issued
+    from bridge.servers.vault.leases import IssuedCredential
 
 
 class LeasingKind(Kind[S, M]):
@@ -23,11 +23,11 @@ class LeasingKind(Kind[S, M]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield an error if the login cannot create custody tokens."""
         del secret
-        vault = mapping(document.get("vault"))
-        auth = mapping(vault.get("auth"))
+        vault = as_mapping(document.get("vault"))
+        auth = as_mapping(vault.get("auth"))
         cannot_log_in_again = auth.get("method") == "token" or auth.get("secret_id_wrapped") is True
         if cannot_log_in_again and "custody" not in vault:
             message = "with this login a leased credential needs `vault.custody.token_role`"
@@ -35,14 +35,14 @@ class LeasingKind(Kind[S, M]):
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
-    ) -> Prepared | str:
+    ) -> PreparedCredential | str:
         """Prepare issuing the next credential."""
         del in_use  # nothing can use a credential that is not issued yet
-        return Prepared(
+        return PreparedCredential(
             lambda: self.accept(vault, action.source, vault.leases.issue(action.source, meta))
         )
 
-    def accept(self, vault: Vault, source: Source, issued: Issued) -> NewCredential:
+    def accept(self, vault: Vault, source: Source, issued: IssuedCredential) -> NewCredential:
         """Wrap an issued lease as a credential. An override that refuses it must revoke it."""
         ttl = {TTL: str(issued.ttl)} if issued.ttl else {}
         return NewCredential(

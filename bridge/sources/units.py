@@ -1,11 +1,11 @@
 """Groups sources into units that are read together, and tracks unlistable folders. Pure.
 
-Sources of one folder form a unit if at least ``FEWEST`` are configured; fewer do not justify the
-capability to list the whole folder. A unit has at most ``MOST`` sources, so that one answer covers
-them all.
+Sources of one folder form a unit if at least ``MIN_SOURCES_TO_LIST`` are configured; fewer do not
+justify the capability to list the whole folder. A unit has at most ``MAX_SOURCES_PER_UNIT``
+sources, so that one answer covers them all.
 
-If a folder cannot be listed, its sources are read one by one for ``AGAIN`` seconds or until the
-next login. If the engine does not support listing, that applies to all of its folders.
+If a folder cannot be listed, its sources are read one by one for ``RETRY_LISTING_SECONDS`` seconds
+or until the next login. If the engine does not support listing, that applies to all of its folders.
 """
 
 from __future__ import annotations
@@ -15,48 +15,48 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from math import ceil, inf
 
-from bridge.model.vault.folder import Apart, Folder, Unit
+from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.versions.source import Source
 from bridge.sources.kinds import kind_of
 
-FEWEST = 3
+MIN_SOURCES_TO_LIST = 3
 """Minimum number of configured sources for which a folder is listed."""
 
-MOST = 400
-"""Maximum sources in one unit. This leaves room for other names in a ``folders.PAGE``."""
+MAX_SOURCES_PER_UNIT = 400
+"""Maximum sources in one unit. This leaves room for other names in a ``folders.PAGE_SIZE``."""
 
-AGAIN = 3600.0
+RETRY_LISTING_SECONDS = 3600.0
 """Seconds until an unlistable folder is retried. Each denied try lands in Vault's audit log."""
 
 
-def units_of(sources: Iterable[Source]) -> tuple[Unit, ...]:
+def group_into_read_units(sources: Iterable[Source]) -> tuple[ReadUnit, ...]:
     """Group sources into units, as if every folder could be listed."""
     folders: defaultdict[Folder, list[Source]] = defaultdict(list)
-    units: list[Unit] = []
+    units: list[ReadUnit] = []
     for source in sources:
         folder = kind_of(source).folder(source)
         if folder is None:
-            units.append(Unit((source,)))
+            units.append(ReadUnit((source,)))
         else:
             folders[folder].append(source)
     for folder, members in folders.items():
         units += (
             _split_folder(folder, members)
-            if len(members) >= FEWEST
-            else (Unit((s,)) for s in members)
+            if len(members) >= MIN_SOURCES_TO_LIST
+            else (ReadUnit((s,)) for s in members)
         )
     return tuple(units)
 
 
-def _split_folder(folder: Folder, sources: list[Source]) -> Iterable[Unit]:
+def _split_folder(folder: Folder, sources: list[Source]) -> Iterable[ReadUnit]:
     ordered = sorted(sources, key=lambda source: source.place)
-    parts = ceil(len(ordered) / MOST)
+    parts = ceil(len(ordered) / MAX_SOURCES_PER_UNIT)
     bounds = [len(ordered) * number // parts for number in range(parts + 1)]
     for start, end in pairwise(bounds):
-        yield Unit(tuple(ordered[start:end]), folder)
+        yield ReadUnit(tuple(ordered[start:end]), folder)
 
 
-class Units:
+class ReadUnits:
     """The units of one configuration, and which of them cannot be read together.
 
     Times are seconds on one clock of the caller's choice.
@@ -67,51 +67,62 @@ class Units:
 
     def __init__(self, sources: Iterable[Source]) -> None:
         self.sources = tuple(sources)
-        self._units = units_of(self.sources)
-        self._unlistable: dict[Folder | _Mount, tuple[float, Apart]] = {}
+        self._units = group_into_read_units(self.sources)
+        self._unlistable: dict[Folder | _Mount, tuple[float, UnbatchedReason]] = {}
 
-    def follow(self, sources: Iterable[Source]) -> None:
+    def set_sources(self, sources: Iterable[Source]) -> None:
         """Replace the sources, keeping unchanged units and the record of unlistable folders."""
         self.sources = tuple(sources)
         existing = {(unit.folder, unit.sources): unit for unit in self._units}
         self._units = tuple(
-            existing.get((unit.folder, unit.sources), unit) for unit in units_of(self.sources)
+            existing.get((unit.folder, unit.sources), unit)
+            for unit in group_into_read_units(self.sources)
         )
 
+    follow = set_sources  # released name
+
     @property
-    def changes(self) -> float:
+    def next_retry_at(self) -> float:
         """The earliest time at which an unlistable folder is retried; infinity if there is none."""
         return min((retry_at for retry_at, _ in self._unlistable.values()), default=inf)
 
+    changes = next_retry_at  # released name
+
     @property
-    def folders(self) -> Iterator[tuple[Unit, Apart | None]]:
+    def folders(self) -> Iterator[tuple[ReadUnit, UnbatchedReason | None]]:
         """The units of folders, each with the reason why it is read one by one, or None."""
         return ((unit, self._unlistable_reason(unit)) for unit in self._units if unit.folder)
 
-    def at(self, now: float) -> tuple[Unit, ...]:
+    def units_at(self, now: float) -> tuple[ReadUnit, ...]:
         """Return the units to read now; an unlistable folder yields one unit for each source."""
         self._unlistable = {
             scope: entry for scope, entry in self._unlistable.items() if now < entry[0]
         }
-        units: list[Unit] = []
+        units: list[ReadUnit] = []
         for unit in self._units:
             if self._unlistable_reason(unit):
-                units += (Unit((source,)) for source in unit)
+                units += (ReadUnit((source,)) for source in unit)
             else:
                 units.append(unit)
         return tuple(units)
 
-    def learn(self, unit: Unit, reason: Apart, now: float) -> None:
+    at = units_at  # released name
+
+    def mark_unlistable(self, unit: ReadUnit, reason: UnbatchedReason, now: float) -> None:
         """Record that a unit's folder cannot be listed."""
         if unit.folder:
-            scope = _mount(unit.folder) if reason == Apart.NOT_OFFERED else unit.folder
-            self._unlistable[scope] = now + AGAIN, reason
+            scope = _mount(unit.folder) if reason == UnbatchedReason.NOT_OFFERED else unit.folder
+            self._unlistable[scope] = now + RETRY_LISTING_SECONDS, reason
 
-    def relearn(self) -> None:
+    learn = mark_unlistable  # released name
+
+    def retry_all_folders(self) -> None:
         """Retry all folders, since a new login may have more capabilities."""
         self._unlistable.clear()
 
-    def _unlistable_reason(self, unit: Unit) -> Apart | None:
+    relearn = retry_all_folders  # released name
+
+    def _unlistable_reason(self, unit: ReadUnit) -> UnbatchedReason | None:
         if unit.folder is None:
             return None
         entry = self._unlistable.get(unit.folder) or self._unlistable.get(_mount(unit.folder))
@@ -124,3 +135,8 @@ _Mount = tuple[str, str]
 
 def _mount(folder: Folder) -> _Mount:
     return folder.namespace, folder.mount
+
+
+# Former names, which are released.
+units_of = group_into_read_units
+Units = ReadUnits

@@ -7,32 +7,32 @@ from typing import Any
 
 from bridge.errors import ContentRefused
 
-Mistakes = Iterator[tuple[tuple[str | int, ...], str]]
+ValidationErrors = Iterator[tuple[tuple[str | int, ...], str]]
 """Configuration errors: the key path from the top of the file, and a message without values."""
 
 
-def mapping(value: object) -> Mapping[str, Any]:
+def as_mapping(value: object) -> Mapping[str, Any]:
     """Return a value if it is a mapping, and otherwise an empty one."""
     return value if isinstance(value, Mapping) else {}
 
 
-def of_template(name: str, secret: Mapping[str, Any]) -> Mistakes:
+def template_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     """Yield errors in a ``template``, and for keys that it replaces."""
     for key in ("format", "decode"):
         if key in secret:
             yield ("secrets", name, key), "`template` defines the whole content: leave this out"
     # Few files have a template, and jinja2 takes longer to import than most commands to run.
-    from bridge.model.content.template import mistake_in  # noqa: PLC0415
+    from bridge.model.content.template import template_error  # noqa: PLC0415
 
     text = secret["template"]
-    error = mistake_in(text) if isinstance(text, str) else ""
+    error = template_error(text) if isinstance(text, str) else ""
     if error:
         yield ("secrets", name, "template"), error
 
 
-def of_credential(
+def credential_key_errors(
     name: str, secret: Mapping[str, Any], fields: Sequence[str] = ("username", "password")
-) -> Mistakes:
+) -> ValidationErrors:
     """Yield errors in the content keys of a secret whose source issues credentials.
 
     Args:
@@ -48,19 +48,27 @@ def of_credential(
         if "decode" in secret:
             yield ("secrets", name, "decode"), "it is for one field of a KV path: leave this out"
         return
-    errors = list(of_template(name, secret))
+    errors = list(template_key_errors(name, secret))
     yield from errors
     if fields and not errors and isinstance(secret["template"], str):
-        from bridge.model.content.template import fill  # noqa: PLC0415 - as above
+        from bridge.model.content.template import render_template  # noqa: PLC0415 - as above
 
         try:
-            fill(secret["template"], {field: field[0] for field in fields})
+            render_template(secret["template"], {field: field[0] for field in fields})
         except ContentRefused as error:
             message = f"with {field_list}: {error.message}"
             yield ("secrets", name, "template"), message
 
 
-def of_precheck(name: str, secret: Mapping[str, Any]) -> Mistakes:
+def precheck_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     """Yield an error if a source that is not a database login has a ``precheck``."""
     if "precheck" in secret:
         yield ("secrets", name, "precheck"), "it is for `database` and `static`: leave this out"
+
+
+# Former names, which are released.
+Mistakes = ValidationErrors
+mapping = as_mapping
+of_template = template_key_errors
+of_credential = credential_key_errors
+of_precheck = precheck_key_errors

@@ -25,7 +25,7 @@ def _kv(lab: Lab, _: Database) -> Source:
 
 def _on_postgres(database: Database, entry: Json) -> Source:
     def accepts(files: Files) -> bool:
-        code = database.postgres.can_login(*login_in(files), database=database.name)
+        code = database.postgres.login_error(*login_in(files), database=database.name)
         if code and not is_refusal(code):
             raise OSError(code)
         return not code

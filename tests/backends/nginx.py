@@ -6,7 +6,7 @@ import socket
 import ssl
 
 from tests.support.holders import Holders, Task
-from tests.support.processes import PATIENCE
+from tests.support.processes import WAIT_TIMEOUT
 
 NGINX = """\
 daemon off;
@@ -31,7 +31,7 @@ MACHINE = ("/usr", "/lib", "/lib64", "/etc/ld.so.cache", "/etc/passwd", "/etc/gr
 
 def _get(task: Task, context: ssl.SSLContext, name: str) -> None:
     with socket.socket(socket.AF_UNIX) as plain:
-        plain.settimeout(PATIENCE)
+        plain.settimeout(WAIT_TIMEOUT)
         plain.connect(str(task.folder.parents[1] / "tmp/https"))
         with context.wrap_socket(plain, server_hostname=name) as secure:
             served = secure.getpeercert(binary_form=True)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from tests.support.holders import Files, Holders, Load, Task
 from tests.support.lab import Json, Lab
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 
 SECRET = "db"
 
@@ -73,7 +73,10 @@ class Scene:
         lab, entry = self.lab, dict(self.source.entry)
         if not self.source.write:
             self.ask()
-            entry["lease"] = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ASKS}}
+            entry["lease"] = {
+                "grace": "1s",
+                "rotate_on": {"mount": lab.mount, "path": ROTATE_ON_PATH},
+            }
         files = [{"file": file, "target": file} for file in entry.get("files", ())]
         entry["services"] = {self.holders.name: files or {"target": "value"}}
         lab._secrets[self.name] = entry  # noqa: SLF001 - of any kind
@@ -121,7 +124,7 @@ class Scene:
         if self.source.write:
             self.source.write()
         else:
-            self.lab.vault.write(self.lab.mount, ASKS, why="somebody asked")
+            self.lab.vault.write(self.lab.mount, ROTATE_ON_PATH, why="somebody asked")
 
     def must_have_ended(self, files: Files) -> None:
         """Fail if the backend still accepts a credential that the bridge should have revoked."""

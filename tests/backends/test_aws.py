@@ -73,7 +73,7 @@ def test_split_credential_is_reported_and_files_join_it(lab, moto):
     assert {secret["reason"] for secret in lab.status(code=3).values()} == {"CredentialSplit"}
 
     for field in fields:
-        lab.without(field)
+        lab.remove_from_config(field)
     lab.issued("aws", {}, leased=leased, files={field: {"field": field} for field in fields})
     targets = [{"file": field, "target": field} for field in fields]
     lab._secrets[lab.name("aws")]["services"] = {lab.name("api"): targets}  # noqa: SLF001

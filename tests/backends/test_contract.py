@@ -16,7 +16,7 @@ from tests.backends.kinds import KINDS
 from tests.backends.scene import SECRET, Scene
 from tests.support.holders import Files, Holders
 from tests.support.processes import eventually
-from tests.support.proxy import Cut, Exchange, Phase, Proxy, no_trouble
+from tests.support.proxy import Cut, Exchange, Phase, Proxy, pass_through
 
 Proxies = tuple[Proxy, Proxy]
 Outage = tuple[Callable[[], None], Callable[[], None]]
@@ -150,7 +150,7 @@ def _cut_off(vault: Proxy) -> Outage:
     def cut(*_: object) -> None:
         raise Cut
 
-    return lambda: setattr(vault, "hook", cut), lambda: setattr(vault, "hook", no_trouble)
+    return lambda: setattr(vault, "hook", cut), lambda: setattr(vault, "hook", pass_through)
 
 
 def _rotate_through(scene: Scene, outage: Outage) -> None:
@@ -211,7 +211,7 @@ def _crash(scene: Scene, proxies: Proxies, is_last: Callable[[list[str]], bool])
     started.set()
     assert bridge.wait() == (-signal.SIGKILL if killed.is_set() else 0)
     for proxy in proxies:
-        proxy.hook = no_trouble
+        proxy.hook = pass_through
     lab.cli("sync")
     _must_be_settled(scene, former)
     updates = [e for e in proxies[1].exchanges if e.writes and "/services/" in e.path]

@@ -11,8 +11,8 @@ from cryptography import x509
 from requests import HTTPError
 
 from bridge.model.text.times import timestamp
-from bridge.sources.checks import span
-from bridge.sources.pki.checks import check_abilities
+from bridge.sources.checks import rounded_up_duration
+from bridge.sources.pki.checks import check_role_supports_request
 from bridge.sources.pki.source import PkiRole
 from tests.backends.issuers import below
 from tests.integration.pki_engine import (
@@ -26,7 +26,7 @@ from tests.integration.pki_engine import (
 )
 from tests.integration.vault_status import enable, stored, wait
 from tests.support.granted import grant
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 from tests.support.processes import eventually
 
 __all__ = ["below"]  # fixtures
@@ -83,7 +83,9 @@ def test_check_and_the_engine_agree_on_each_name(lab, pki):
     differences = []
     for number, request in product(range(len(ROLES)), REQUESTS):
         source = PkiRole(namespace="", mount=pki, role=f"r{number}", **request)
-        findings = list(check_abilities(source, lab.vault.get(f"{pki}/roles/r{number}"), ""))
+        findings = list(
+            check_role_supports_request(source, lab.vault.get(f"{pki}/roles/r{number}"), "")
+        )
         if bool(findings) == _gets_its_names(lab, source):
             differences.append((number, request, [finding.message for finding in findings]))
     assert not differences, "\n".join(map(str, differences))
@@ -133,7 +135,7 @@ def test_the_roles_max_ttl_replaces_the_mounts(lab, pki, behavior, level):
     write_role(lab, pki, "web", max_ttl="90h")
     lab.service("web")
     serve(lab, pki, ttl="40h")
-    assert f"last {span(40 * 3600)}" in _findings(lab, "ok", 0)
+    assert f"last {rounded_up_duration(40 * 3600)}" in _findings(lab, "ok", 0)
     serve(lab, pki, ttl="60h")
     code = 3 if level == "error" else 0
     assert "CN=first expires" in _findings(lab, level, code)
@@ -227,16 +229,16 @@ def test_a_wrong_clock_is_named(lab, pki, shift):
 def test_a_certificate_that_stays_valid_is_reported_and_not_waited_for(lab, pki, revoke):
     write_role(lab, pki, "web", no_store=True)
     lab.service("web")
-    lab.vault.write(lab.mount, ASKS, why="first")
-    lease = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ASKS}}
+    lab.vault.write(lab.mount, ROTATE_ON_PATH, why="first")
+    lease = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ROTATE_ON_PATH}}
     lab.issued("tls", {"web": {}}, pki=pki_section(pki, revoke=revoke), files=FILES, lease=lease)
     enable(lab, lab.mount)
     bridge = lab.start()
     bridge.wait_for("good", version=1)
     (first,) = lab.status()["tls"]["leases"]
     leaked = lab.swarm.read(lab.name("web"), lab.name("tls_certificate"))[0]
-    lab.vault.write(lab.mount, ASKS, why="leaked")
-    output = wait(lab, "--until", "unused", "--instance", lab.name("bridge"), path=ASKS)
+    lab.vault.write(lab.mount, ROTATE_ON_PATH, why="leaked")
+    output = wait(lab, "--until", "unused", "--instance", lab.name("bridge"), path=ROTATE_ON_PATH)
     assert f"({first['serial']}) is still valid until {first['lease_ends']}" in " ".join(
         output.split()
     )

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from statistics import median
 
-from bridge.model.text.times import moment
-from bridge.observe.swarm.cache import WHOLE
+from bridge.model.text.times import parse_seconds
+from bridge.observe.swarm.cache import FULL_READ_INTERVAL
 from bridge.observe.vault.schedule import LONGEST_PERIOD
 from tests.bench.figures import Figure, print_table
 from tests.bench.subject import CountingSocket, Subject, Usage, vault_as_init_writes
@@ -126,7 +126,9 @@ class _Scene:
                 start, end = self.rotate_one()
                 reads = [(a, b) for a, b in pairwise(self._engine.full_reads) if start < b < end]
                 cpu = self.usage.cpu(start, end)
-                has_periodic = any(later - earlier > WHOLE - 1 for earlier, later in reads)
+                has_periodic = any(
+                    later - earlier > FULL_READ_INTERVAL - 1 for earlier, later in reads
+                )
                 self.say(
                     f"one: {cpu:.2f} CPU-s in {end - start:.0f} s, of which polling is"
                     f" {polling * (end - start):.2f}; {self.usage.megabytes(start, end):.2f} MB,"
@@ -180,7 +182,9 @@ class _Scene:
 
     def _update_times(self, earlier: int) -> list[float]:
         lines = self._bridge.lines()[earlier:]
-        return [moment(line["timestamp"]) for line in lines if line.get("event") == "rolling"]
+        return [
+            parse_seconds(line["timestamp"]) for line in lines if line.get("event") == "rolling"
+        ]
 
     def _say_progress(self, earlier: int, start: float) -> None:
         events = [line.get("event") for line in self._bridge.lines()[earlier:]]

@@ -64,7 +64,7 @@ def by_bridge(lab: Lab, postgres: Postgres, database: Database, rotations: int) 
     """Request rotations from a running bridge, one after the other."""
     leased = LeasedDatabase(lab, postgres, database, services=(_SERVICE,))
     try:
-        leased.first()
+        leased.issue_first_generation()
         load = leased.load(_SERVICE, replicas=REPLICAS, pause=_PAUSE)
         bridge = lab.start()
         leased.settle_on(1)

@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from bridge.evidence.chain import head_after, linked
+from bridge.evidence.chain import head_after, next_record
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.text.times import timestamp
 from tests.bench.figures import ROOT, Figure, print_table
@@ -50,7 +50,7 @@ def write_log(file, rotations):
                     "message": f"generation {version} of shop_db: {act}",
                     "asked_by": by,
                 }
-                record = linked(body | more, head)
+                record = next_record(body | more, head)
                 head = head_after(record, head)
                 out.write(json.dumps(record) + "\n")
 

@@ -41,9 +41,9 @@ _MAX_CYCLES = 60
 
 
 class _Vault(FakeVault):
-    pause: float | None = None
+    seconds_until_renewal: float | None = None
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         """Do nothing: the fake's token needs no renewal."""
 
 

@@ -12,12 +12,15 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bridge.decide.next_cycle.cadence import LONGEST_REUSE
+from bridge.decide.next_cycle.cadence import MAX_FULL_DECISION_INTERVAL
 from tests.bench.figures import RELEASES, ROOT, Child, Figure, checkout, print_table
 from tests.bench.stubs import EngineStub, VaultStub, configuration
 
 START = 90.0
-"""Seconds that are left out. The ``LONGEST_REUSE`` after them includes a full decision."""
+"""Seconds that are left out.
+
+The ``MAX_FULL_DECISION_INTERVAL`` after them includes a full decision.
+"""
 
 
 @contextmanager
@@ -53,8 +56,8 @@ def idle_minute(paths: int, commit: str) -> Iterator[Figure]:
     with checkout(commit) as earlier, _bridge(earlier, paths) as old, _bridge(ROOT, paths) as new:
         time.sleep(START)
         old_before, new_before = old.cpu, new.cpu
-        time.sleep(LONGEST_REUSE)
-        minutes = LONGEST_REUSE / 60
+        time.sleep(MAX_FULL_DECISION_INTERVAL)
+        minutes = MAX_FULL_DECISION_INTERVAL / 60
         yield Figure(
             what=f"an idle minute, {paths} paths",
             ours=(new.cpu - new_before) / minutes,

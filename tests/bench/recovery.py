@@ -104,7 +104,7 @@ class Fleet:
             for secret in secrets:
                 (content,) = map(json.loads, lab.swarm.read(lab.name(service), secret))
                 login = content["username"], content["password"], self._database.name
-                assert not self._database.postgres.can_login(*login), secret
+                assert not self._database.postgres.login_error(*login), secret
         return max(map(self._completed_at, self._services))
 
     def _completed_at(self, name: str) -> float | None:

@@ -19,7 +19,7 @@ from tests.bench.figures import Figure, print_table
 from tests.bench.subject import vault_as_init_writes
 from tests.bench.waiting import BAKE, wait
 from tests.support.lab import Json, Lab
-from tests.support.processes import PATIENCE, RunDirectory
+from tests.support.processes import WAIT_TIMEOUT, RunDirectory
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
@@ -112,7 +112,7 @@ def _timed(lab: Lab, begin: Callable[[], object], version: int) -> float:
     began = time.monotonic()
     begin()
     while not _is_rolled(lab, version):
-        if time.monotonic() > began + PATIENCE:
+        if time.monotonic() > began + WAIT_TIMEOUT:
             raise TimeoutError(f"the service is not rolled to version {version}")
         time.sleep(_PAUSE)
     return time.monotonic() - began

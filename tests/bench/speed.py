@@ -12,7 +12,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.bench.figures import RELEASES, ROOT, Figure, checkout, least_cpu, print_table
 from tests.bench.scale import HVAC_LOOP
 from tests.bench.stubs import EngineStub, VaultStub, configuration
@@ -99,7 +99,9 @@ def _rotations(
         if trigger:
             lab.vault.write(lab.mount, "trigger", paths=f"{lab.mount}/db")
         bridge.wait_for("good", docker_secret=lab.name(f"db_v{version}"))
-        updated = instant(lab.swarm.service(lab.name("api"))["UpdateStatus"]["StartedAt"]) / 1e9
+        updated = (
+            parse_nanoseconds(lab.swarm.service(lab.name("api"))["UpdateStatus"]["StartedAt"]) / 1e9
+        )
         read = min(at for at, path in requests if path.endswith(f"/db?version={version}"))
         noticed = max(at for at, path in requests if path.endswith("/metadata/db") and at < read)
         yield updated - written, updated - noticed

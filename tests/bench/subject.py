@@ -19,7 +19,7 @@ from pathlib import Path
 from tests.bench import profiled
 from tests.bench.figures import ROOT
 from tests.support.lab import BridgeProcess, Json, Lab
-from tests.support.processes import ENDS_WITH_US, eventually
+from tests.support.processes import DIES_WITH_PARENT, eventually
 
 _SAMPLE_PERIOD = 0.05
 _LISTS_ALL_TASKS = re.compile(rb"GET \S*/tasks\?? ")
@@ -69,7 +69,7 @@ class Subject:
         log = lab.folder / "measured.log"
         with log.open("wb") as output:
             process = subprocess.Popen(
-                [*ENDS_WITH_US, *command],
+                [*DIES_WITH_PARENT, *command],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

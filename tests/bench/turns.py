@@ -26,9 +26,9 @@ from typing import Any
 
 from bridge.config import load
 from bridge.loop.controller import Loop
-from bridge.loop.reconcile import Step
+from bridge.loop.reconcile import CycleResult
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.bench.figures import Figure, print_table
 from tests.support.lab import Lab
 from tests.support.processes import RunDirectory, eventually
@@ -56,7 +56,7 @@ class WatchedLoop(Loop):
         self.observations: dict[str, list[Observation]] = {}
         self.cycles = 0
 
-    def step(self, *, vault: bool = False) -> Step:
+    def step(self, *, vault: bool = False) -> CycleResult:
         step = super().step(vault=vault)
         now = time.time()
         self.cycles += 1
@@ -219,7 +219,7 @@ class Pair:
 
 def seconds(text: str) -> float:
     """Read one of the engine's times as seconds since the epoch."""
-    return instant(text) / _NANO
+    return parse_nanoseconds(text) / _NANO
 
 
 def measure_latencies(lab: Lab, order: str, rotations: int) -> list[float]:

@@ -16,11 +16,11 @@ from pathlib import Path
 from statistics import median
 
 from bridge.model.configuration.desired import Rollout
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from tests.bench.figures import ROOT, Figure, print_table
 from tests.bench.subject import Subject, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Lab
-from tests.support.processes import PATIENCE, RunDirectory
+from tests.support.processes import WAIT_TIMEOUT, RunDirectory
 from tests.support.requirements import vault_binary
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
@@ -40,7 +40,7 @@ def wait(lab: Lab, path: str, until: str = "running") -> float:
         env=lab.environ(VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token),
         check=True,
         capture_output=True,
-        timeout=PATIENCE,
+        timeout=WAIT_TIMEOUT,
     )
     return time.time()
 
@@ -51,11 +51,11 @@ def _rotate(lab: Lab, name: str, bake: float) -> tuple[float, list[float]]:
     with ThreadPoolExecutor() as pool:
         exits = list(pool.map(partial(wait, lab, name), GOALS))
     tasks = lab.swarm.tasks(lab.name(name))
-    return max(moment(task["Status"]["Timestamp"]) for task in tasks) + bake, exits
+    return max(parse_seconds(task["Status"]["Timestamp"]) for task in tasks) + bake, exits
 
 
 def _print_steps(bridge: BridgeProcess, baked: float, exits: list[float]) -> None:
-    steps = [(moment(line["timestamp"]), line["event"]) for line in bridge.lines()]
+    steps = [(parse_seconds(line["timestamp"]), line["event"]) for line in bridge.lines()]
     steps += [(at, f"exit of --until {goal}") for at, goal in zip(exits, GOALS, strict=True)]
     recent = (f"{at - baked:+.2f} s {event}" for at, event in sorted(steps) if at > baked - 5)
     print(f"  {', '.join(recent)}", file=sys.stderr, flush=True)

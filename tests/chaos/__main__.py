@@ -18,7 +18,7 @@ from tests.chaos.schedule import Fault, Kind, draw
 from tests.chaos.watcher import STATUS, VAULT, Watcher
 from tests.support.isolation import forget_host_settings
 from tests.support.lab import ROOT
-from tests.support.processes import PATIENCE
+from tests.support.processes import WAIT_TIMEOUT
 from tests.support.requirements import missing
 
 TO_REST = 60 + layout.TTL + 2 * layout.TIMEOUT
@@ -113,7 +113,7 @@ class Run:
                 violations = list(check())
                 if not violations or snapshots[-1].at > end():
                     return violations
-            assert time.time() < end() + PATIENCE, "the engine does not answer"
+            assert time.time() < end() + WAIT_TIMEOUT, "the engine does not answer"
 
 
 def main() -> int:

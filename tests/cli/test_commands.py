@@ -13,8 +13,8 @@ import pytest
 
 from tests.support.lab import Lab
 from tests.support.log_lines import log_lines
-from tests.support.processes import PATIENCE, eventually
-from tests.support.proxy import Cut, Exchange, Phase, no_trouble
+from tests.support.processes import WAIT_TIMEOUT, eventually
+from tests.support.proxy import Cut, Exchange, Phase, pass_through
 
 _EIGHT_ERRORS = """\
 instance: default
@@ -191,7 +191,7 @@ def test_status_is_watched_until_it_is_interrupted(lab: Lab) -> None:
     eventually(lambda: "no version" in watch.log.read_text() or "SECRET" in watch.log.read_text())
     engine.hook = _cut
     eventually(lambda: "Error: no usable answer" in watch.log.read_text())
-    engine.hook = no_trouble
+    engine.hook = pass_through
     lab.rotate("db")
     lab.sync()
     eventually(lambda: "UpToDate" in watch.log.read_text())
@@ -211,7 +211,7 @@ def test_status_watch_fits_a_small_terminal(lab: Lab) -> None:
     with lab.watched("status", "--watch", rows=rows) as (process, screen, _):
         eventually(lambda: screen.text.count("SECRET") == 3)
         process.send_signal(signal.SIGINT)
-        assert process.wait(PATIENCE) == 0
+        assert process.wait(WAIT_TIMEOUT) == 0
     before, *pictures = screen.text.replace("\r\n", "\n").split(_CLEAR)
     assert before == "\n" * (rows - 1)
     for picture in pictures:
@@ -250,7 +250,7 @@ def test_sync_shows_progress_on_a_terminal_and_otherwise_the_log(lab: Lab) -> No
 
     lab.rotate("db")
     with lab.watched("sync") as (process, screen, out):
-        assert process.wait(2 * PATIENCE) == 0
+        assert process.wait(2 * WAIT_TIMEOUT) == 0
         out.seek(0)
         assert out.read().decode().startswith("SECRET ")
     assert '"event"' not in screen.text
@@ -263,7 +263,7 @@ def test_sync_shows_progress_on_a_terminal_and_otherwise_the_log(lab: Lab) -> No
     with lab.watched("sync") as (process, screen, _):
         eventually(lambda: bool(re.search(rf"~\S* {api}", screen.text)))  # it has a colour
         process.send_signal(signal.SIGINT)
-        assert process.wait(PATIENCE) == 3
+        assert process.wait(WAIT_TIMEOUT) == 3
     assert f"Interrupted. Swarm completes the update of {api};" in " ".join(screen.text.split())
     assert screen.text.rfind("\x1b[?25h") > screen.text.rfind("\x1b[?25l")  # the cursor is back
     lab.settings(rollout={"bake": "1s"})
@@ -398,5 +398,5 @@ def test_a_stop_while_the_configuration_is_read_is_no_failure(lab: Lab) -> None:
         process.send_signal(signal.SIGTERM)
     # Python handles a signal that comes just before `read` only after it, so the read must end,
     # as that of a file does. A bridge that missed the signal then refuses the empty configuration.
-    _, stderr = process.communicate(timeout=PATIENCE)
+    _, stderr = process.communicate(timeout=WAIT_TIMEOUT)
     assert (process.returncode, stderr) == (0, b"")

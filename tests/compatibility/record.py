@@ -23,7 +23,7 @@ from tests.compatibility.story import (
     vault_environ,
 )
 from tests.support.lab import ROOT
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 
 HERE = Path(__file__).parent
 
@@ -111,7 +111,7 @@ def _with_example_places(lab, configuration):
 
 def _status_in_vault(lab, database, release, *, lists):
     """Return the documents of a running bridge, and what ``wait`` and ``list`` made of them."""
-    paths = ("login", "pw", "key", "refused", "apps/mail", ASKS)
+    paths = ("login", "pw", "key", "refused", "apps/mail", ROTATE_ON_PATH)
     questions = [(f"{lab.mount}/{path}",) for path in paths]
     questions.append((f"{database.mount}/creds/app", "--version", "1"))
 

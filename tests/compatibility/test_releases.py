@@ -52,7 +52,7 @@ def test_labels_and_state_config_open_whole(release):
     assert then.keys() == now.keys()
     for name in then:
         assert not Counter(then[name]) - Counter(now[name]), name
-    failed, good = view.mirrors_of("shop-bridge", "shop-pw")
+    failed, good = view.versions_of("shop-bridge", "shop-pw")
     assert [(m.identity.version, bool(m.good)) for m in (failed, good)] == [(2, False), (1, True)]
     assert "failure" in now["shop-pw_v2"]
     assert "a freeze" in now["pauses"]
@@ -62,7 +62,7 @@ def test_labels_and_state_config_open_whole(release):
 @pytest.mark.parametrize("release", since("bbce4c0"))
 def test_labels_of_layout_2_keep_their_meaning(release):
     view = view_of(RELEASES / release)
-    second, first = view.mirrors_of("shop-bridge", "shop-login")
+    second, first = view.versions_of("shop-bridge", "shop-login")
     assert {file: stored.name for file, stored in second.files.items()} == {
         "user": "shop-login_user_v2",
         "password": "shop-login_password_v2",
@@ -71,12 +71,12 @@ def test_labels_of_layout_2_keep_their_meaning(release):
     skipped = {view.service_by_id[id_].name: r.skipped for id_, r in second.records.items()}
     assert skipped == {"shop-web": True, "shop-admin": False}
 
-    (certificate,) = view.mirrors_of("shop-bridge", "shop-tls")
+    (certificate,) = view.versions_of("shop-bridge", "shop-tls")
     assert certificate.identity.source.key == "pki"
     assert certificate.files.keys() == {"cert", "key"}
     assert certificate.leased.is_tracked
 
-    (credential,) = view.mirrors_of("shop-bridge", "shop-token")
+    (credential,) = view.versions_of("shop-bridge", "shop-token")
     assert credential.identity.source.key == "leased"
     assert credential.lease_role == credential.identity.source
 
@@ -91,7 +91,7 @@ def test_labels_of_layout_2_keep_their_meaning(release):
 )
 def test_aliases_of_layout_3_keep_their_meaning(release, recorded):
     view = view_of(RELEASES / release)
-    second, first = view.mirrors_of("shop-bridge", "shop-named")
+    second, first = view.versions_of("shop-bridge", "shop-named")
     aliases = view.aliases_of("shop-bridge", "shop-named")
     assert {(alias.name, alias.file, alias.version_id) for alias in aliases} == {
         ("shop-named_user", "user", second.id),

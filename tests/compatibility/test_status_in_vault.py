@@ -10,21 +10,21 @@ from pathlib import Path
 
 import pytest
 
-from bridge.cli.wait.follow import exit_code
+from bridge.cli.wait.follow import wait_exit_code
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
     PAGES,
     SECRETS,
-    Heartbeat,
+    HeartbeatDocument,
     Index,
-    Page,
+    RowPage,
     SecretStatus,
     Version,
     parse,
 )
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
-from bridge.report.vault_status.verdict import Goal, Instance, judge
+from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.compatibility.commits import since
 from tests.compatibility.stored import leaves
 from tests.compatibility.story import unpacked, vault_environ
@@ -46,16 +46,16 @@ def verdicts_on(answer, documents, heartbeat):
         wanted = current = Version(printed["version"], answer["created"])
     index = parse(Index, documents[INDEX])
     names = index.paths[printed["path"]]
-    instance = Instance(
+    instance = InstanceDocuments(
         folder="secret/bridge-status/shop-bridge",
-        heartbeat=parse(Heartbeat, heartbeat),
+        heartbeat=parse(HeartbeatDocument, heartbeat),
         age=1.0,
         answered=True,
         index=index,
         secrets={name: parse(SecretStatus, documents[SECRETS + name]) for name in names},
     )
-    goal = Goal(printed["path"], wanted, current, until_unused=printed["until"] == "unused")
-    return judge(goal, instance)
+    goal = WaitGoal(printed["path"], wanted, current, until_unused=printed["until"] == "unused")
+    return wait_verdicts(goal, instance)
 
 
 def question(case):
@@ -66,8 +66,10 @@ def question(case):
 
 def kind_of(path):
     if path.startswith(PAGES):
-        return Page
-    return {HEARTBEAT: Heartbeat, INDEX: Index, REQUESTS: RequestsStatus}.get(path, SecretStatus)
+        return RowPage
+    return {HEARTBEAT: HeartbeatDocument, INDEX: Index, REQUESTS: RequestsStatus}.get(
+        path, SecretStatus
+    )
 
 
 @pytest.mark.parametrize(
@@ -89,7 +91,7 @@ def test_the_verdict_is_that_of_the_release(case):
     results = {name: verdict.result for name, verdict in verdicts.items()}
     printed = answer["printed"]
     assert results == {each["secret"]: each["result"] for each in printed["results"]}
-    assert exit_code(verdicts) == printed["exit_code"]
+    assert wait_exit_code(verdicts) == printed["exit_code"]
 
 
 def test_a_stopped_release_confirms_nothing():

@@ -13,8 +13,8 @@ import requests
 
 from bridge.model.configuration.settings import AppRole, Custody, VaultSettings
 from bridge.model.versions.documents import Life
-from bridge.observe.vault.read import read_life
-from bridge.servers.vault import Issued, Leases, Vault
+from bridge.observe.vault.read import parse_lifetime
+from bridge.servers.vault import IssuedCredential, Leases, Vault
 from bridge.sources.database.source import DatabaseRole
 from tests.support.database import Database
 from tests.support.fakes import Clock, FakeLeases, Json
@@ -56,24 +56,24 @@ class LeaseSide(ABC):
         self.source = DatabaseRole("", mount, "shop")
         self.handles: list[str] = []
 
-    def issue(self) -> Issued:
+    def issue(self) -> IssuedCredential:
         """Issue a credential, and check that it logs in."""
         issued = self.client.issue(self.source, META)
         self.handles += [issued.lease, issued.accessor, issued.fields["password"]]
         assert self.logs_in(issued)
         return issued
 
-    def life(self, issued: Issued) -> Life:
+    def life(self, issued: IssuedCredential) -> Life:
         """Look the lease up."""
         lease = self.client.lease(issued.lease)
         assert lease is not None
-        return read_life(lease, self.now())
+        return parse_lifetime(lease, self.now())
 
-    def custody(self, issued: Issued) -> Life:
+    def custody(self, issued: IssuedCredential) -> Life:
         """Look the custody up."""
         token = self.client.token(issued.accessor)
         assert token is not None
-        return read_life(token, self.now())
+        return parse_lifetime(token, self.now())
 
     def left(self, life: Life) -> float:
         """Return the remaining seconds, rounded."""
@@ -88,11 +88,11 @@ class LeaseSide(ABC):
         """Let time pass."""
 
     @abstractmethod
-    def until_ended(self, issued: Issued) -> None:
+    def until_ended(self, issued: IssuedCredential) -> None:
         """Let time pass until a credential no longer logs in."""
 
     @abstractmethod
-    def logs_in(self, issued: Issued) -> bool:
+    def logs_in(self, issued: IssuedCredential) -> bool:
         """Return whether a credential logs in."""
 
     @abstractmethod
@@ -104,11 +104,11 @@ class LeaseSide(ABC):
         """Delete the role in Vault."""
 
     @abstractmethod
-    def drop_user(self, issued: Issued) -> None:
+    def drop_user(self, issued: IssuedCredential) -> None:
         """Drop a user in the database, without Vault's knowledge."""
 
     @abstractmethod
-    def revoke(self, issued: Issued) -> None:
+    def revoke(self, issued: IssuedCredential) -> None:
         """Revoke a lease as an administrator does."""
 
     @abstractmethod
@@ -154,14 +154,14 @@ class LeasesInMemory(LeaseSide):
     def pass_by(self, seconds: float) -> None:
         self._clock.now += seconds
 
-    def until_ended(self, issued: Issued) -> None:
+    def until_ended(self, issued: IssuedCredential) -> None:
         for _ in range(60):
             if not self.logs_in(issued):
                 return
             self._clock.now += 1
         raise TimeoutError("it can still be used")
 
-    def logs_in(self, issued: Issued) -> bool:
+    def logs_in(self, issued: IssuedCredential) -> bool:
         name, password = issued.fields["username"], issued.fields["password"]
         return self.fake.valid(name) and self.fake.users[name] == password
 
@@ -171,11 +171,11 @@ class LeasesInMemory(LeaseSide):
     def drop_role(self) -> None:
         self.fake.drop_role("shop")
 
-    def drop_user(self, issued: Issued) -> None:
+    def drop_user(self, issued: IssuedCredential) -> None:
         self.fake.drop_user(issued.lease)
 
-    def revoke(self, issued: Issued) -> None:
-        self.fake.revoked(issued.lease)
+    def revoke(self, issued: IssuedCredential) -> None:
+        self.fake.revoke_as_admin(issued.lease)
 
     def forbid(self, path: str) -> None:
         self.fake.forbidden.add(path)
@@ -245,14 +245,14 @@ class RealLeases(LeaseSide):
     def pass_by(self, seconds: float) -> None:
         time.sleep(seconds)
 
-    def until_ended(self, issued: Issued) -> None:
+    def until_ended(self, issued: IssuedCredential) -> None:
         eventually(lambda: not self.logs_in(issued), 20)
         # The user is dropped a moment before Vault forgets the lease.
         eventually(lambda: self.client.lease(issued.lease) is None, 20)
 
-    def logs_in(self, issued: Issued) -> bool:
+    def logs_in(self, issued: IssuedCredential) -> bool:
         name, password = issued.fields["username"], issued.fields["password"]
-        return not self._postgres.can_login(name, password, self._database.name)
+        return not self._postgres.login_error(name, password, self._database.name)
 
     def role(self, default_ttl: float, max_ttl: float) -> None:
         self._database.role("shop", default_ttl=f"{default_ttl:.0f}s", max_ttl=f"{max_ttl:.0f}s")
@@ -260,10 +260,10 @@ class RealLeases(LeaseSide):
     def drop_role(self) -> None:
         self._server.call("DELETE", f"{self._database.mount}/roles/shop")
 
-    def drop_user(self, issued: Issued) -> None:
+    def drop_user(self, issued: IssuedCredential) -> None:
         self._database.drop(issued.fields["username"])
 
-    def revoke(self, issued: Issued) -> None:
+    def revoke(self, issued: IssuedCredential) -> None:
         self._database.revoke(issued.lease)
 
     def forbid(self, path: str) -> None:

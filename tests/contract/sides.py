@@ -286,7 +286,7 @@ class InMemory(SwarmSide):
             self.prefix = "seeded-"  # a service's name is part of each draw
 
     def happened(self) -> list[Json]:
-        return self.fake.happened()
+        return self.fake.take_events()
 
     def until(self, check: Callable[[], bool]) -> None:
         for _ in range(SECONDS):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.support.fakes import HASTY, LATE, POISON, Failing
 
 pytestmark = pytest.mark.delivery
@@ -14,11 +14,13 @@ def test_a_task_that_exits_with_0_is_complete_and_its_successor_dates_the_exit(s
     side.secret("one", HASTY)
     service = side.deploy("worker", "one", 1)
     side.until(lambda: len(side.tasks(service)) > 1)
-    first, second, *_ = sorted(side.tasks(service), key=lambda task: instant(task["CreatedAt"]))
+    first, second, *_ = sorted(
+        side.tasks(service), key=lambda task: parse_nanoseconds(task["CreatedAt"])
+    )
     assert (first["Status"]["State"], first["DesiredState"]) == ("complete", "shutdown")
     assert not first["Status"].get("Err")
     assert second["Slot"] == first["Slot"]
-    assert instant(second["CreatedAt"]) >= instant(first["Status"]["Timestamp"])
+    assert parse_nanoseconds(second["CreatedAt"]) >= parse_nanoseconds(first["Status"]["Timestamp"])
 
 
 def test_swarm_pauses_for_an_exit_with_0_within_monitor_and_names_the_task(side):
@@ -50,7 +52,7 @@ def test_a_server_that_is_stopped_as_unhealthy_is_complete(side, failing, conten
         return len(tasks) > 1
 
     side.until(is_replaced)
-    first = min(side.holders(service, "two"), key=lambda task: instant(task["CreatedAt"]))
+    first = min(side.holders(service, "two"), key=lambda task: parse_nanoseconds(task["CreatedAt"]))
     assert (first["Status"]["State"], first["DesiredState"]) == ("complete", "shutdown")
     assert not first["Status"].get("Err")
     assert ("running" in states) == was_healthy

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from bridge.errors import SwarmRefused
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.contract.sides import SwarmSide, is_finished
 from tests.support.fakes import FIRST, LATE, POISON
 from tests.support.swarm import LONG_MONITOR
@@ -112,8 +112,8 @@ def test_continue_completes_without_monitoring_a_restarted_task(side: SwarmSide)
     side.until_state(service, "completed")
     side.until(lambda: bool(side.running(service)))
     (task,) = [task for task in side.tasks(service) if task["ID"] in side.running(service)]
-    completed = instant(side.client.service(service)["UpdateStatus"]["CompletedAt"])
-    assert completed - instant(task["UpdatedAt"]) < monitor
+    completed = parse_nanoseconds(side.client.service(service)["UpdateStatus"]["CompletedAt"])
+    assert completed - parse_nanoseconds(task["UpdatedAt"]) < monitor
 
 
 def test_failure_after_monitoring_leaves_the_update_completed(side: SwarmSide) -> None:
@@ -218,8 +218,8 @@ def test_manual_rollback_swaps_spec_and_previous_spec(side: SwarmSide) -> None:
         side.until_running(service, now)
         status = side.client.service(service)["UpdateStatus"]
         assert status["Message"] == "rollback completed"
-        assert instant(status["StartedAt"]) >= instant(before["CompletedAt"])
-        assert instant(status["CompletedAt"]) > instant(status["StartedAt"])
+        assert parse_nanoseconds(status["StartedAt"]) >= parse_nanoseconds(before["CompletedAt"])
+        assert parse_nanoseconds(status["CompletedAt"]) > parse_nanoseconds(status["StartedAt"])
 
 
 def test_service_that_was_never_updated_cannot_be_rolled_back(side: SwarmSide) -> None:

@@ -11,13 +11,13 @@ import pytest
 
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.vault.folder import Apart, Unit
+from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import KvDocument, Unreadable
-from bridge.observe.vault.read import look_at
+from bridge.observe.vault.read import read_unit
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import units_of
-from tests.support.answers import Answers, Reply, Request, answers
+from bridge.sources.units import group_into_read_units
+from tests.support.answers import Reply, Request, ScriptedServer, answers
 
 NAMES = ("a", "b", "c", "d")
 LIST = "/v1/secret/detailed-metadata/shop/"
@@ -33,13 +33,13 @@ Replies = Callable[[Request], Reply]
 
 
 @pytest.fixture
-def server() -> Iterator[Answers]:
+def server() -> Iterator[ScriptedServer]:
     with answers() as stub:
         yield stub
 
 
 @pytest.fixture
-def vault(server: Answers, tmp_path: Path) -> Iterator[Vault]:
+def vault(server: ScriptedServer, tmp_path: Path) -> Iterator[Vault]:
     (tmp_path / "token").write_text("hvs.x")
     auth = TokenFile(str(tmp_path / "token"))
     client = Vault(VaultSettings(address=server.address, auth=auth, max_rps=1e6))
@@ -47,8 +47,8 @@ def vault(server: Answers, tmp_path: Path) -> Iterator[Vault]:
     client.close()
 
 
-def unit() -> Unit:
-    (folder_unit,) = units_of(KvPath("", "secret", f"shop/{name}") for name in NAMES)
+def unit() -> ReadUnit:
+    (folder_unit,) = group_into_read_units(KvPath("", "secret", f"shop/{name}") for name in NAMES)
     return folder_unit
 
 
@@ -69,58 +69,66 @@ _VAULTS_OWN = {
     "warnings": ["Invalid path for a versioned K/V secrets engine. See the API docs"],
 }
 
-APART: list[tuple[str, Reply, Apart]] = [
-    ("hashicorp", Reply(404, _VAULTS_OWN), Apart.NOT_OFFERED),
-    ("hashicorp-1.13", Reply(404, {"data": None, "errors": None}), Apart.NOT_OFFERED),
-    ("405", Reply(405, {"errors": ["unsupported operation"]}), Apart.NOT_OFFERED),
-    ("400", Reply(400, {"errors": ["unsupported path"]}), Apart.NOT_OFFERED),
-    ("403", Reply(403, {"errors": ["permission denied"]}), Apart.NOT_GRANTED),
-    ("404-nothing", Reply(404, {"errors": []}), Apart.COSTLIER),
-    ("404-mount", Reply(404, {"errors": ["no handler for route"]}), Apart.NO_ANSWER),
-    ("404-proxy", Reply(404, b"<html>not found</html>"), Apart.NO_ANSWER),
-    ("502-proxy", Reply(502, b"<html>too long</html>"), Apart.NO_ANSWER),
-    ("429-list", Reply(429, {"errors": ["quota"]}), Apart.NO_ANSWER),
-    ("200-html", Reply(200, b"<html>sign in</html>"), Apart.NO_ANSWER),
-    ("200-cut", Reply(200, b'{"data": {"keys": ["a"', length=4000), Apart.NO_ANSWER),
-    ("200-no-data", Reply(200, {"data": None}), Apart.NO_ANSWER),
-    ("200-names-only", Reply(200, {"data": {"keys": ["a", "b"]}}), Apart.NO_ANSWER),
-    ("200-empty", Reply(200, {"data": {"keys": [], "key_info": {}}}), Apart.COSTLIER),
-    ("200-list", Reply(200, []), Apart.NO_ANSWER),
-    ("200-odd-names", Reply(200, {"data": {"keys": [1], "key_info": {}}}), Apart.NO_ANSWER),
-    ("200-odd-info", Reply(200, {"data": {"keys": ["a"], "key_info": 5}}), Apart.NO_ANSWER),
+APART: list[tuple[str, Reply, UnbatchedReason]] = [
+    ("hashicorp", Reply(404, _VAULTS_OWN), UnbatchedReason.NOT_OFFERED),
+    ("hashicorp-1.13", Reply(404, {"data": None, "errors": None}), UnbatchedReason.NOT_OFFERED),
+    ("405", Reply(405, {"errors": ["unsupported operation"]}), UnbatchedReason.NOT_OFFERED),
+    ("400", Reply(400, {"errors": ["unsupported path"]}), UnbatchedReason.NOT_OFFERED),
+    ("403", Reply(403, {"errors": ["permission denied"]}), UnbatchedReason.NOT_GRANTED),
+    ("404-nothing", Reply(404, {"errors": []}), UnbatchedReason.COSTLIER),
+    ("404-mount", Reply(404, {"errors": ["no handler for route"]}), UnbatchedReason.NO_ANSWER),
+    ("404-proxy", Reply(404, b"<html>not found</html>"), UnbatchedReason.NO_ANSWER),
+    ("502-proxy", Reply(502, b"<html>too long</html>"), UnbatchedReason.NO_ANSWER),
+    ("429-list", Reply(429, {"errors": ["quota"]}), UnbatchedReason.NO_ANSWER),
+    ("200-html", Reply(200, b"<html>sign in</html>"), UnbatchedReason.NO_ANSWER),
+    ("200-cut", Reply(200, b'{"data": {"keys": ["a"', length=4000), UnbatchedReason.NO_ANSWER),
+    ("200-no-data", Reply(200, {"data": None}), UnbatchedReason.NO_ANSWER),
+    ("200-names-only", Reply(200, {"data": {"keys": ["a", "b"]}}), UnbatchedReason.NO_ANSWER),
+    ("200-empty", Reply(200, {"data": {"keys": [], "key_info": {}}}), UnbatchedReason.COSTLIER),
+    ("200-list", Reply(200, []), UnbatchedReason.NO_ANSWER),
+    (
+        "200-odd-names",
+        Reply(200, {"data": {"keys": [1], "key_info": {}}}),
+        UnbatchedReason.NO_ANSWER,
+    ),
+    (
+        "200-odd-info",
+        Reply(200, {"data": {"keys": ["a"], "key_info": 5}}),
+        UnbatchedReason.NO_ANSWER,
+    ),
 ]
 
 
 @pytest.mark.parametrize(("reply", "why"), [row[1:] for row in APART], ids=[r[0] for r in APART])
 def test_unlistable_folder_falls_back_to_single_reads(
-    server: Answers, vault: Vault, reply: Reply, why: Apart
+    server: ScriptedServer, vault: Vault, reply: Reply, why: UnbatchedReason
 ) -> None:
     """Nothing is concluded about any path, and each can still be read individually."""
     server.reply = replies(reply)
     folder_unit = unit()
-    assert look_at(vault, folder_unit, patient=False) == why
+    assert read_unit(vault, folder_unit, patient=False) == why
     assert not folder_unit.pages
     for source in folder_unit:
-        assert isinstance(look_at(vault, Unit((source,)), patient=False), dict)
+        assert isinstance(read_unit(vault, ReadUnit((source,)), patient=False), dict)
 
 
-def test_vault_outage_makes_the_whole_unit_unreadable(server: Answers, vault: Vault) -> None:
+def test_vault_outage_makes_the_whole_unit_unreadable(server: ScriptedServer, vault: Vault) -> None:
     """At most one path is read in addition."""
     away = Reply(503, {"errors": ["Vault is sealed"]}, {"Retry-After": "7"})
     server.reply = replies(away, away)
-    documents = look_at(vault, unit(), patient=False)
+    documents = read_unit(vault, unit(), patient=False)
     assert isinstance(documents, dict)
     assert len(documents) == len(NAMES)
     for document in documents.values():
         assert isinstance(document, Unreadable)
         assert (document.reason, document.everywhere) == (Reason.VAULT_UNREACHABLE, True)
-    assert len(server.asked("/secret/")) <= 2
+    assert len(server.requests_to("/secret/")) <= 2
 
 
-def test_dead_token_makes_the_whole_unit_refused(server: Answers, vault: Vault) -> None:
+def test_dead_token_makes_the_whole_unit_refused(server: ScriptedServer, vault: Vault) -> None:
     denied = Reply(403, {"errors": ["permission denied"]})
     server.reply = replies(denied, denied)
-    documents = look_at(vault, unit(), patient=False)
+    documents = read_unit(vault, unit(), patient=False)
     assert isinstance(documents, dict)
     reasons = {
         document.reason for document in documents.values() if isinstance(document, Unreadable)
@@ -140,7 +148,9 @@ JUNK: tuple[Any, ...] = (
 
 
 @pytest.mark.parametrize("junk", JUNK)
-def test_malformed_document_is_read_individually(server: Answers, vault: Vault, junk: Any) -> None:
+def test_malformed_document_is_read_individually(
+    server: ScriptedServer, vault: Vault, junk: Any
+) -> None:
     """I8: the others are unaffected, and the single read gives that path's result."""
     info = LISTED["key_info"] | {"b": junk}
     for alone, expected in ((None, KvDocument), (Reply(200, {"data": {"x": 1}}), Unreadable)):
@@ -148,39 +158,41 @@ def test_malformed_document_is_read_individually(server: Answers, vault: Vault, 
         folder_unit = unit()
         for _ in range(2):
             server.requests.clear()
-            documents = look_at(vault, folder_unit, patient=False)
+            documents = read_unit(vault, folder_unit, patient=False)
             assert isinstance(documents, dict)
             kinds = {source.place: type(document) for source, document in documents.items()}
             others = dict.fromkeys(("shop/a", "shop/c", "shop/d"), KvDocument)
             assert kinds == others | {"shop/b": expected}
-            assert [r.path for r in server.asked("/metadata/")] == ["/v1/secret/metadata/shop/b"]
+            assert [r.path for r in server.requests_to("/metadata/")] == [
+                "/v1/secret/metadata/shop/b"
+            ]
 
 
 def test_server_that_ignores_paging_is_queried_once(
-    server: Answers, vault: Vault, monkeypatch: pytest.MonkeyPatch
+    server: ScriptedServer, vault: Vault, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The server ignores `limit` and `after`, and always lists everything."""
     for page in (2, 3, 4, 500):
-        monkeypatch.setattr("bridge.servers.vault.folders.PAGE", page)
+        monkeypatch.setattr("bridge.servers.vault.folders.PAGE_SIZE", page)
         server.requests.clear()
         server.reply = replies(Reply(200, {"data": LISTED}))
-        documents = look_at(vault, unit(), patient=False)
+        documents = read_unit(vault, unit(), patient=False)
         assert isinstance(documents, dict)
         assert len(documents) == len(NAMES)
-        assert len(server.asked(LIST)) == 1
+        assert len(server.requests_to(LIST)) == 1
 
 
 def test_listing_that_never_advances_is_abandoned(
-    server: Answers, vault: Vault, monkeypatch: pytest.MonkeyPatch
+    server: ScriptedServer, vault: Vault, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.servers.vault.folders.PAGE", 2)
+    monkeypatch.setattr("bridge.servers.vault.folders.PAGE_SIZE", 2)
     first = {"keys": ["a", "b"], "key_info": {"a": RAW, "b": RAW}}
     server.reply = replies(Reply(200, {"data": first}))
-    assert look_at(vault, unit(), patient=False) == Apart.COSTLIER
-    assert len(server.asked(LIST)) == 2
+    assert read_unit(vault, unit(), patient=False) == UnbatchedReason.COSTLIER
+    assert len(server.requests_to(LIST)) == 2
 
 
-def test_request_id_does_not_count_as_a_change(server: Answers, vault: Vault) -> None:
+def test_request_id_does_not_count_as_a_change(server: ScriptedServer, vault: Vault) -> None:
     ids = iter("123456")
 
     def listed(_request: Request) -> Reply:
@@ -188,22 +200,22 @@ def test_request_id_does_not_count_as_a_change(server: Answers, vault: Vault) ->
 
     server.reply = replies(listed)
     folder_unit = unit()
-    look_at(vault, folder_unit, patient=False)
+    read_unit(vault, folder_unit, patient=False)
     (before,) = folder_unit.pages.values()
-    look_at(vault, folder_unit, patient=False)
+    read_unit(vault, folder_unit, patient=False)
     (same,) = folder_unit.pages.values()
     assert same is before
     changed = LISTED | {"key_info": LISTED["key_info"] | {"d": RAW | {"current_version": 2}}}
     server.reply = replies(Reply(200, {"request_id": "7", "data": changed}))
-    documents = look_at(vault, folder_unit, patient=False)
+    documents = read_unit(vault, folder_unit, patient=False)
     assert isinstance(documents, dict)
     assert [document.current for document in documents.values()] == [1, 1, 1, 2]
 
 
-def test_listing_starts_just_before_the_first_name(server: Answers, vault: Vault) -> None:
+def test_listing_starts_just_before_the_first_name(server: ScriptedServer, vault: Vault) -> None:
     server.reply = replies(Reply(200, {"data": LISTED}))
-    look_at(vault, unit(), patient=False)
-    (request,) = server.asked(LIST)
+    read_unit(vault, unit(), patient=False)
+    (request,) = server.requests_to(LIST)
     query = parse_qs(urlsplit(request.path).query)
     assert query["list"] == ["true"]
     assert "Z" < query["after"][0] < "a"

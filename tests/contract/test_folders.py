@@ -14,13 +14,13 @@ import pytest
 
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.vault.folder import Apart, Unit
+from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, KvDocument, Unreadable
-from bridge.observe.vault.read import look_at
+from bridge.observe.vault.read import read_unit
 from bridge.servers.vault import Vault, folders
 from bridge.sources.kv.kind import Kv
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import units_of
+from bridge.sources.units import group_into_read_units
 from tests.contract.sides import new_mount
 from tests.support.fakes import Clock, FakeVault
 from tests.support.processes import eventually
@@ -51,22 +51,22 @@ class FolderSide(ABC):
         self.client = client
         self.mount = mount
 
-    def unit(self, *paths: str) -> Unit:
+    def unit(self, *paths: str) -> ReadUnit:
         """Return the single unit that the paths form."""
-        (unit,) = units_of(KvPath("", self.mount, path) for path in paths)
+        (unit,) = group_into_read_units(KvPath("", self.mount, path) for path in paths)
         return unit
 
-    def read_unit(self, unit: Unit) -> Mapping[str, Document | Unreadable]:
+    def read_unit(self, unit: ReadUnit) -> Mapping[str, Document | Unreadable]:
         """Read a unit, and return its documents by path."""
-        documents = look_at(self.client, unit, patient=True)
-        assert not isinstance(documents, Apart), documents
+        documents = read_unit(self.client, unit, patient=True)
+        assert not isinstance(documents, UnbatchedReason), documents
         return {source.place: document for source, document in documents.items()}
 
     def read_path(self, path: str) -> Document | Unreadable:
         """Read one path individually."""
-        unit = Unit((KvPath("", self.mount, path),))
-        documents = look_at(self.client, unit, patient=True)
-        assert not isinstance(documents, Apart)
+        unit = ReadUnit((KvPath("", self.mount, path),))
+        documents = read_unit(self.client, unit, patient=True)
+        assert not isinstance(documents, UnbatchedReason)
         return documents[unit.sources[0]]
 
     @abstractmethod
@@ -128,8 +128,8 @@ class RealFolders(FolderSide):
         super().__init__(self.session(server.token), mount)
         server.mount_kv(mount)
         self.write("probe/a", "probe/b", "probe/c")
-        probe = look_at(self.client, self.unit("probe/a", "probe/b", "probe/c"), patient=True)
-        if probe == Apart.NOT_OFFERED:
+        probe = read_unit(self.client, self.unit("probe/a", "probe/b", "probe/c"), patient=True)
+        if probe == UnbatchedReason.NOT_OFFERED:
             self.close()
             pytest.skip("this Vault lists no metadata of folders")
         self.proxy.exchanges.clear()
@@ -212,7 +212,7 @@ def test_folders_below_and_neighbours_are_not_taken_for_a_path(side: FolderSide)
 def test_each_folder_has_a_list_of_its_own(side: FolderSide) -> None:
     paths = [f"{folder}{name}" for folder in ("", "a/", "a/b/") for name in ("x", "y", "z")]
     side.write(*paths)
-    units = units_of(KvPath("", side.mount, path) for path in paths)
+    units = group_into_read_units(KvPath("", side.mount, path) for path in paths)
     assert len(units) == 3
     for unit in units:
         assert set(side.read_unit(unit)) == {source.place for source in unit}
@@ -252,7 +252,7 @@ def test_next_listing_differs_only_by_the_new_version(side: FolderSide) -> None:
 def test_listing_with_at_most_one_path_is_costlier(side: FolderSide, written: list[str]) -> None:
     side.write(*written)
     unit = side.unit("apps/a", "apps/b", "apps/c")
-    assert look_at(side.client, unit, patient=True) == Apart.COSTLIER
+    assert read_unit(side.client, unit, patient=True) == UnbatchedReason.COSTLIER
 
 
 # --- the real server ------------------------------------------------------------------------------
@@ -272,7 +272,7 @@ def test_unchanged_documents_are_not_parsed_again(real: RealFolders) -> None:
     def read_folder() -> Mapping[str, Document]:
         read.clear()
         documents = real.client.folders.documents(unit, names, count)
-        assert not isinstance(documents, Apart)
+        assert not isinstance(documents, UnbatchedReason)
         return documents
 
     first = read_folder()
@@ -290,7 +290,7 @@ def test_unchanged_documents_are_not_parsed_again(real: RealFolders) -> None:
 def test_a_long_folder_is_listed_page_by_page(
     real: RealFolders, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(folders, "PAGE", 4)
+    monkeypatch.setattr(folders, "PAGE_SIZE", 4)
     paths = [f"apps/{name}" for name in NAMES]
     real.write(*paths)
     unit = real.unit(*paths)
@@ -303,7 +303,7 @@ def test_a_long_folder_is_listed_page_by_page(
 
 def test_paging_skips_unwanted_names(real: RealFolders, monkeypatch: pytest.MonkeyPatch) -> None:
     """There are 60 unwanted names before, between and after the two wanted ranges."""
-    monkeypatch.setattr(folders, "PAGE", 10)
+    monkeypatch.setattr(folders, "PAGE_SIZE", 10)
     wanted = [f"{first}{number:02d}" for first in "bd" for number in range(9)]
     real.write(*wanted, *(f"{first}{number:02d}" for first in "ace" for number in range(60)))
     assert set(real.read_unit(real.unit(*wanted))) == set(wanted)
@@ -313,7 +313,7 @@ def test_paging_skips_unwanted_names(real: RealFolders, monkeypatch: pytest.Monk
 def test_few_paths_among_many_are_cheaper_to_read_individually(real: RealFolders) -> None:
     wanted = ["apps/a00", "apps/a40", "apps/a79"]
     real.write(*(f"apps/a{number:02d}" for number in range(80)))
-    assert look_at(real.client, real.unit(*wanted), patient=True) == Apart.COSTLIER
+    assert read_unit(real.client, real.unit(*wanted), patient=True) == UnbatchedReason.COSTLIER
     assert len(real.take_listings()) == 1
 
 
@@ -332,12 +332,12 @@ def test_printed_rule_grants_exactly_one_folder(real: RealFolders) -> None:
         real.server.policy(policy, f"{read}\n{rule.hcl}")
         client = real.session(real.server.make_token(policy))
         for number, other in enumerate(units):
-            documents = look_at(client, other, patient=True)
+            documents = read_unit(client, other, patient=True)
             if number == granted:
-                assert not isinstance(documents, Apart)
+                assert not isinstance(documents, UnbatchedReason)
                 assert set(documents) == set(other)
             else:
-                assert documents == Apart.NOT_GRANTED
+                assert documents == UnbatchedReason.NOT_GRANTED
         client.close()
 
 
@@ -355,17 +355,19 @@ def test_folder_in_a_namespace_is_listed(real: RealFolders) -> None:
         eventually(lambda: real.server.takes_writes(mount))
         for name in "abc":
             real.server.write(mount, f"apps/{name}", password="x")
-        (unit,) = units_of(KvPath(namespace, "kv", f"apps/{name}") for name in "abc")
+        (unit,) = group_into_read_units(KvPath(namespace, "kv", f"apps/{name}") for name in "abc")
         client = real.session(real.server.token, namespace)
-        documents = look_at(client, unit, patient=True)
+        documents = read_unit(client, unit, patient=True)
         client.close()
         elsewhere = real.session(real.server.token, f"{namespace}-not")
-        (unit,) = units_of(KvPath(f"{namespace}-not", "kv", f"apps/{name}") for name in "abc")
-        missing = look_at(elsewhere, unit, patient=True)
+        (unit,) = group_into_read_units(
+            KvPath(f"{namespace}-not", "kv", f"apps/{name}") for name in "abc"
+        )
+        missing = read_unit(elsewhere, unit, patient=True)
         elsewhere.close()
-    assert not isinstance(documents, Apart)
+    assert not isinstance(documents, UnbatchedReason)
     assert all(isinstance(document, KvDocument) for document in documents.values())
-    assert missing == Apart.NO_ANSWER
+    assert missing == UnbatchedReason.NO_ANSWER
 
 
 def test_missing_mount_and_kv_v1_give_no_listing(real: RealFolders) -> None:
@@ -376,19 +378,19 @@ def test_missing_mount_and_kv_v1_give_no_listing(real: RealFolders) -> None:
         real.server.call("PUT", f"{old}/detailed-metadata/apps/{name}", {"password": "x"})
     for mount in (old, f"{real.mount}-no"):
         for folder in ("apps", "none"):
-            (unit,) = units_of(KvPath("", mount, f"{folder}/{name}") for name in "abc")
-            assert look_at(real.client, unit, patient=True) == Apart.NO_ANSWER
+            (unit,) = group_into_read_units(KvPath("", mount, f"{folder}/{name}") for name in "abc")
+            assert read_unit(real.client, unit, patient=True) == UnbatchedReason.NO_ANSWER
     real.server.unmount(old)
 
 
 def test_many_units_of_one_folder_join_without_a_gap(
     real: RealFolders, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.sources.units.MOST", 4)
-    monkeypatch.setattr(folders, "PAGE", 5)
+    monkeypatch.setattr("bridge.sources.units.MAX_SOURCES_PER_UNIT", 4)
+    monkeypatch.setattr(folders, "PAGE_SIZE", 5)
     paths = [f"apps/{name}" for name in NAMES]
     real.write(*paths)
-    units = units_of(KvPath("", real.mount, path) for path in paths)
+    units = group_into_read_units(KvPath("", real.mount, path) for path in paths)
     assert len(units) == -(-len(NAMES) // 4)
     listed = [set(real.read_unit(unit)) for unit in units]
     assert sorted(itertools.chain.from_iterable(listed)) == sorted(paths)

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.contract.sides import VaultSide
 
 
@@ -35,8 +35,8 @@ def test_metadata_has_creation_times_of_path_and_versions(kv: VaultSide) -> None
     kv.write("b")
     metadata = kv.metadata()
     one, two = metadata["versions"]["1"], metadata["versions"]["2"]
-    assert instant(metadata["created_time"]) <= instant(one["created_time"])
-    assert instant(one["created_time"]) < instant(two["created_time"])
+    assert parse_nanoseconds(metadata["created_time"]) <= parse_nanoseconds(one["created_time"])
+    assert parse_nanoseconds(one["created_time"]) < parse_nanoseconds(two["created_time"])
     for version in (one, two):
         assert version["deletion_time"] == ""
         assert version["destroyed"] is False
@@ -61,7 +61,7 @@ def test_deleted_version_has_a_deletion_time_and_stays_current(kv: VaultSide) ->
     kv.delete(2)
     metadata = kv.metadata()
     assert metadata["current_version"] == 2
-    assert instant(metadata["versions"]["2"]["deletion_time"])
+    assert parse_nanoseconds(metadata["versions"]["2"]["deletion_time"])
     assert metadata["versions"]["2"]["destroyed"] is False
     assert metadata["versions"]["1"]["deletion_time"] == ""
     assert _refusal(kv, 2) == Reason.VERSION_DELETED
@@ -141,7 +141,7 @@ def test_recreated_path_restarts_at_1_with_new_times(kv: VaultSide) -> None:
     after = kv.metadata()
     assert after["current_version"] == 1
     assert set(after["versions"]) == {"1"}
-    assert instant(after["created_time"]) > instant(before["created_time"])
+    assert parse_nanoseconds(after["created_time"]) > parse_nanoseconds(before["created_time"])
     assert after["versions"]["1"]["created_time"] != before["versions"]["1"]["created_time"]
     assert kv.read(1)["data"] == {"password": "c"}
     assert _refusal(kv, 2) == Reason.PATH_MISSING

@@ -10,9 +10,9 @@ import pytest
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import RoleDocument
-from bridge.servers.vault.leases import VAULTS_OWN_MAX
+from bridge.servers.vault.leases import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.database.source import DatabaseRole
 from tests.contract.lease_sides import META, PROVISIONAL, LeaseSide, LeasesInMemory, RealLeases
 
@@ -102,7 +102,7 @@ def test_a_credential_is_issued_with_a_lease_and_a_custody(side: LeaseSide) -> N
     issued = side.issue()
     assert issued.lease.startswith(side.source.lease_prefix)
     assert set(issued.fields) == {"username", "password"}
-    assert abs(instant(issued.issued) / 1e9 - before) < 2
+    assert abs(parse_nanoseconds(issued.issued) / 1e9 - before) < 2
     lease, custody = side.life(issued), side.custody(issued)
     assert side.left(lease) in (19, 20)
     assert round(lease.granted) == 20
@@ -235,7 +235,7 @@ def test_renewed_custody_gets_the_servers_max_ttl(side: LeaseSide) -> None:
     side.client.renew_token(issued.accessor)
     custody = side.custody(issued)
     assert custody.renewed
-    assert abs(custody.ends - custody.started - VAULTS_OWN_MAX) < 2
+    assert abs(custody.ends - custody.started - VAULT_DEFAULT_MAX_TTL) < 2
     assert custody.ends < side.now() + YEAR
 
 
@@ -272,10 +272,10 @@ def test_lease_is_revoked_with_its_custody(side: LeaseSide) -> None:
 
 def test_let_go_revokes_the_custody_and_ignores_errors(side: LeaseSide) -> None:
     issued = side.issue()
-    side.client.let_go(issued.accessor)
+    side.client.revoke_token_unless_held(issued.accessor)
     side.until_ended(issued)
     side.forbid("auth/token/revoke-accessor")
-    side.client.let_go(issued.accessor)
+    side.client.revoke_token_unless_held(issued.accessor)
 
 
 def test_a_lease_is_revoked(side: LeaseSide) -> None:

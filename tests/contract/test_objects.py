@@ -6,7 +6,7 @@ import pytest
 
 from bridge.errors import NameTaken, NotFound, OutOfSequence, SwarmRefused
 from bridge.model.content.payload import MAX_BYTES, Concealed
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.contract.sides import SwarmSide
 
 # --- secrets -------------------------------------------------------------------------------------
@@ -19,7 +19,7 @@ def test_secret_is_listed_without_its_content(side: SwarmSide) -> None:
     assert listed["Spec"]["Name"] == side.name("db")
     assert listed["Spec"]["Labels"] == {"team": "shop"}
     assert "Data" not in listed["Spec"]
-    assert instant(listed["CreatedAt"])
+    assert parse_nanoseconds(listed["CreatedAt"])
     assert listed["Version"]["Index"]
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.observe.swarm.read import see_swarm
+from bridge.observe.swarm.read import observe_whole_swarm
 from tests.support.fakes import FATAL
 
 
@@ -32,5 +32,5 @@ def test_the_only_task_of_a_network_rewrites_its_node_with_each_crash(side):
     assert node_index(side) > before
     assert first["Status"]["Err"] == "task: non-zero exit (255)"
 
-    tasks = see_swarm(side.client, "default", 0.0).view.tasks_by_service[service]
+    tasks = observe_whole_swarm(side.client, "default", 0.0).view.tasks_by_service[service]
     assert [task.id for task in tasks if task.rebooted] == []

@@ -6,7 +6,7 @@ fake must show each of them on some seed.
 
 import pytest
 
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.contract.sides import InMemory, is_finished
 from tests.support.fakes import LATE, POISON
 from tests.support.fakes.application import Application, WithoutLogin
@@ -30,7 +30,7 @@ def deployed(side, replicas, action, **update):
 
 
 def in_order(tasks):
-    return sorted(tasks, key=lambda task: instant(task["CreatedAt"]))
+    return sorted(tasks, key=lambda task: parse_nanoseconds(task["CreatedAt"]))
 
 
 def break_owner(spec):
@@ -98,9 +98,12 @@ def test_a_delay_follows_each_slot_and_prolongs_the_monitor(side):
     side.roll(service, "two")
     side.until_state(service, "completed")
     first, last = in_order(side.holders(service, "two"))
-    completed = instant(side.client.service(service)["UpdateStatus"]["CompletedAt"])
-    assert instant(last["CreatedAt"]) - instant(first["Status"]["Timestamp"]) >= delay
-    assert completed - instant(last["Status"]["Timestamp"]) >= delay + (delay + SECOND)
+    completed = parse_nanoseconds(side.client.service(service)["UpdateStatus"]["CompletedAt"])
+    assert (
+        parse_nanoseconds(last["CreatedAt"]) - parse_nanoseconds(first["Status"]["Timestamp"])
+        >= delay
+    )
+    assert completed - parse_nanoseconds(last["Status"]["Timestamp"]) >= delay + (delay + SECOND)
 
 
 def test_the_failure_of_the_last_slot_waits_for_its_delay(side):
@@ -109,7 +112,11 @@ def test_the_failure_of_the_last_slot_waits_for_its_delay(side):
     side.edit(service, break_owner)
     side.until_state(service, "paused")
     paused = side.client.service(service)
-    assert instant(paused["UpdatedAt"]) - instant(paused["UpdateStatus"]["StartedAt"]) >= delay
+    assert (
+        parse_nanoseconds(paused["UpdatedAt"])
+        - parse_nanoseconds(paused["UpdateStatus"]["StartedAt"])
+        >= delay
+    )
 
 
 def test_a_rollback_refills_a_dead_slot_without_monitoring_it(side):

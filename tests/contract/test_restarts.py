@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.contract.sides import InMemory, RealSwarm, is_finished
 from tests.support.fakes import HASTY, LATE
 
@@ -31,7 +31,7 @@ def test_a_restart_rewrites_when_tasks_ended_but_not_how(side):
         return {task["ID"]: task for task in side.client.tasks() if is_finished(task)}
 
     def end_of(task):
-        return instant(task["Status"]["Timestamp"])
+        return parse_nanoseconds(task["Status"]["Timestamp"])
 
     side.until(lambda: len(ended()) == 3)
     before = ended()
@@ -44,6 +44,6 @@ def test_a_restart_rewrites_when_tasks_ended_but_not_how(side):
     side.until(lambda: all(end_of(ended()[task_id]) > last_end for task_id in before))
     for task_id, former in before.items():
         task = ended()[task_id]
-        assert instant(task["UpdatedAt"]) > instant(former["UpdatedAt"])
+        assert parse_nanoseconds(task["UpdatedAt"]) > parse_nanoseconds(former["UpdatedAt"])
         assert task["CreatedAt"] == former["CreatedAt"]
         assert task["Status"] | {"Timestamp": ""} == former["Status"] | {"Timestamp": ""}

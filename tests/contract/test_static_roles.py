@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from bridge.model.configuration.settings import TokenFile, VaultSettings
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault import Vault
-from bridge.servers.vault.static import Password, Statics
+from bridge.servers.vault.static import Password, StaticRoleClient
 from bridge.sources.static.source import StaticRoles
 from tests.support.database import Database
 from tests.support.fakes import Clock, FakeVault
-from tests.support.fakes.statics import FakeStatics
+from tests.support.fakes.statics import FakeStaticRoles
 
 ROLES = ("a", "b")
 
@@ -25,7 +25,7 @@ ROLES = ("a", "b")
 class Pair:
     """Two static roles with a period of an hour."""
 
-    client: Statics | FakeStatics
+    client: StaticRoleClient | FakeStaticRoles
     source: StaticRoles
     logs_in: Callable[[Password], bool]
 
@@ -47,7 +47,9 @@ def pair(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Pair]:
     yield Pair(
         vault.statics,
         StaticRoles("", database.mount, ROLES),
-        lambda p: not postgres.can_login(p.fields["username"], p.fields["password"], database.name),
+        lambda p: (
+            not postgres.login_error(p.fields["username"], p.fields["password"], database.name)
+        ),
     )
     vault.close()
     database.close()
@@ -60,6 +62,6 @@ def test_rotation_invalidates_only_its_own_roles_password(pair: Pair) -> None:
     new = pair.client.password(pair.source, "a")
     assert [pair.logs_in(password) for password in (old, new, other)] == [False, True, True]
     assert new.fields["username"] == old.fields["username"]
-    assert instant(new.rotated) > instant(old.rotated)
+    assert parse_nanoseconds(new.rotated) > parse_nanoseconds(old.rotated)
     roles = pair.client.roles(pair.source).roles.values()
     assert [(r.rotated, r.period) for r in roles] == [(new.rotated, 3600), (other.rotated, 3600)]

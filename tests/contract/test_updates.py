@@ -7,7 +7,7 @@ import copy
 import pytest
 
 from bridge.errors import NotFound, OutOfSequence, SwarmRefused
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.contract.sides import SwarmSide, is_finished
 from tests.support.fakes import Json
 
@@ -119,7 +119,7 @@ def test_update_replaces_slots_in_turn_and_reports_its_state(side: SwarmSide, ap
     assert side.until_state(api, "completed") == ["updating", "completed"]
     assert side.index(api) > sent
     status = side.client.service(api)["UpdateStatus"]
-    assert instant(status["StartedAt"]) < instant(status["CompletedAt"])
+    assert parse_nanoseconds(status["StartedAt"]) < parse_nanoseconds(status["CompletedAt"])
     assert status["Message"] == "update completed"
     assert side.spec(api) == ("two",)
     assert side.previous(api) == ("one",)
@@ -129,8 +129,10 @@ def test_update_replaces_slots_in_turn_and_reports_its_state(side: SwarmSide, ap
     side.until_ended(api, "one")
     left = {task["ID"]: task for task in side.holders(api, "one")}
     assert {left[task]["DesiredState"] for task in first} == {"shutdown"}
-    one, two = sorted(side.holders(api, "two"), key=lambda task: instant(task["CreatedAt"]))
-    assert instant(one["Status"]["Timestamp"]) <= instant(two["CreatedAt"])
+    one, two = sorted(
+        side.holders(api, "two"), key=lambda task: parse_nanoseconds(task["CreatedAt"])
+    )
+    assert parse_nanoseconds(one["Status"]["Timestamp"]) <= parse_nanoseconds(two["CreatedAt"])
 
 
 @pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
@@ -148,9 +150,15 @@ def test_engine_monitors_new_tasks_before_completing(
     monitor = inspected["Spec"]["UpdateConfig"]["Monitor"]
     running = [task for task in side.tasks(service) if task["ID"] in side.running(service)]
     assert len(running) == 2
-    written = max(instant(task["UpdatedAt"]) for task in running)
-    assert instant(inspected["UpdateStatus"]["CompletedAt"]) - written >= monitor
-    assert min(instant(task["UpdatedAt"]) - instant(task["CreatedAt"]) for task in running) > 0
+    written = max(parse_nanoseconds(task["UpdatedAt"]) for task in running)
+    assert parse_nanoseconds(inspected["UpdateStatus"]["CompletedAt"]) - written >= monitor
+    assert (
+        min(
+            parse_nanoseconds(task["UpdatedAt"]) - parse_nanoseconds(task["CreatedAt"])
+            for task in running
+        )
+        > 0
+    )
 
 
 @pytest.mark.parametrize("order", ["start-first", "stop-first"])
@@ -162,7 +170,7 @@ def test_order_decides_whether_the_old_task_stops_first(side: SwarmSide, order: 
     side.until_state(service, "completed")
     side.until_ended(service, "one")
     (old,), (new,) = side.holders(service, "one"), side.holders(service, "two")
-    ended, ran = (instant(task["Status"]["Timestamp"]) for task in (old, new))
+    ended, ran = (parse_nanoseconds(task["Status"]["Timestamp"]) for task in (old, new))
     assert ran < ended if order == "start-first" else ended <= ran
 
 

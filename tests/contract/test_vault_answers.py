@@ -17,7 +17,7 @@ from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from tests.contract.vault_sessions import PATH, TOKEN, always, approle, granted, session
-from tests.support.answers import Answers, Reply, Request, answers
+from tests.support.answers import Reply, Request, ScriptedServer, answers
 from tests.support.fakes import Clock
 from tests.support.processes import eventually
 
@@ -25,7 +25,7 @@ PLACE = "/v1/secret/metadata/shop/db"
 
 
 @pytest.fixture
-def server() -> Iterator[Answers]:
+def server() -> Iterator[ScriptedServer]:
     with answers() as stub:
         yield stub
 
@@ -68,7 +68,7 @@ TRANSIENT: list[tuple[str, Reply, bool, int]] = [
     ("reply", "everywhere", "tries"), [row[1:] for row in TRANSIENT], ids=[r[0] for r in TRANSIENT]
 )
 def test_transient_errors_are_retried_a_limited_number_of_times(
-    server: Answers, tmp_path: Path, reply: Reply, everywhere: bool, tries: int
+    server: ScriptedServer, tmp_path: Path, reply: Reply, everywhere: bool, tries: int
 ) -> None:
     server.reply = always(reply)
     vault = session(server, tmp_path)
@@ -77,16 +77,18 @@ def test_transient_errors_are_retried_a_limited_number_of_times(
     safe_message(raised.value)
     assert raised.value.everywhere == everywhere
     assert raised.value.retry_after == float(reply.headers.get("Retry-After", "0"))
-    assert len(server.asked(PLACE)) == tries
+    assert len(server.requests_to(PLACE)) == tries
     server.requests.clear()
     with pytest.raises(VaultUnreachable):
         vault.kv.metadata(PATH, patient=False)
-    assert len(server.asked(PLACE)) == 1
+    assert len(server.requests_to(PLACE)) == 1
     vault.close()
 
 
 @pytest.mark.parametrize("body", [[], "x", 5, None, {"data": None}, {"data": []}, {}])
-def test_foreign_json_counts_as_unreachable(server: Answers, tmp_path: Path, body: object) -> None:
+def test_foreign_json_counts_as_unreachable(
+    server: ScriptedServer, tmp_path: Path, body: object
+) -> None:
     server.reply = always(Reply(200, body))
     vault = session(server, tmp_path)
     with pytest.raises(VaultUnreachable, match="not understood"):
@@ -110,14 +112,14 @@ REFUSED: list[tuple[str, Reply, Reason]] = [
     ("reply", "reason"), [row[1:] for row in REFUSED], ids=[row[0] for row in REFUSED]
 )
 def test_refusal_of_one_path_is_not_retried(
-    server: Answers, tmp_path: Path, reply: Reply, reason: Reason
+    server: ScriptedServer, tmp_path: Path, reply: Reply, reason: Reason
 ) -> None:
     server.reply = always(reply)
     vault = session(server, tmp_path)
     with pytest.raises(VaultRefused) as raised:
         vault.kv.metadata(PATH)
     assert raised.value.reason == reason
-    assert len(server.asked(PLACE)) == 1
+    assert len(server.requests_to(PLACE)) == 1
     vault.close()
 
 
@@ -132,7 +134,7 @@ def test_refusal_of_one_path_is_not_retried(
 )
 @pytest.mark.parametrize("writes", [False, True])
 def test_generic_read_and_write_raise_the_common_errors(
-    server: Answers, tmp_path: Path, reply: Reply, reason: Reason, writes: bool
+    server: ScriptedServer, tmp_path: Path, reply: Reply, reason: Reason, writes: bool
 ) -> None:
     """Any other exception would abort the read of all paths (I8)."""
     server.reply = always(reply)
@@ -140,17 +142,17 @@ def test_generic_read_and_write_raise_the_common_errors(
         with pytest.raises(VaultRefused) as raised:
             vault.write(PATH, "engine/a b", {}) if writes else vault.read(PATH, "engine/a b")
         assert raised.value.reason == reason
-        assert len(server.asked("/v1/engine/a%20b")) == 1
+        assert len(server.requests_to("/v1/engine/a%20b")) == 1
 
 
-def test_generic_read_and_write_return_the_data(server: Answers, tmp_path: Path) -> None:
+def test_generic_read_and_write_return_the_data(server: ScriptedServer, tmp_path: Path) -> None:
     server.reply = always(Reply(200, {"data": {"a": 1}}))
     with closing(session(server, tmp_path)) as vault:
         assert vault.read(PATH, "engine/x") == {"a": 1}
         assert vault.write(PATH, "engine/x", {}) == {"a": 1}
         server.reply = always(Reply(204))
         assert vault.write(PATH, "engine/x", {}) == {}
-    assert [request.method for request in server.asked("engine/x")] == ["GET", "POST", "POST"]
+    assert [request.method for request in server.requests_to("engine/x")] == ["GET", "POST", "POST"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,7 +185,7 @@ class _User(Source):
 
 
 def test_a_credential_of_any_engine_is_issued_with_a_custody(
-    server: Answers, tmp_path: Path
+    server: ScriptedServer, tmp_path: Path
 ) -> None:
     def reply(request: Request) -> Reply:
         if request.path.endswith("/v1/auth/token/create/held"):
@@ -203,7 +205,7 @@ def test_a_credential_of_any_engine_is_issued_with_a_custody(
     assert issued.fields == {"key": "k"}
 
 
-def test_a_proxys_404_is_no_deletion(server: Answers, tmp_path: Path) -> None:
+def test_a_proxys_404_is_no_deletion(server: ScriptedServer, tmp_path: Path) -> None:
     server.reply = always(Reply(404, b"<html>not found</html>", {"Content-Type": "text/html"}))
     vault = session(server, tmp_path)
     with pytest.raises(VaultUnreachable, match="proxy"):
@@ -215,7 +217,7 @@ def test_a_proxys_404_is_no_deletion(server: Answers, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("status", [301, 302, 307, 308])
 def test_redirect_is_not_followed_with_the_token(
-    server: Answers, tmp_path: Path, status: int
+    server: ScriptedServer, tmp_path: Path, status: int
 ) -> None:
     with answers() as elsewhere:
         location = f"{elsewhere.address}/v1/x?token=whatever"
@@ -230,7 +232,7 @@ def test_redirect_is_not_followed_with_the_token(
 
 
 def test_timed_out_read_is_not_retried(
-    server: Answers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    server: ScriptedServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.servers.vault.http.TIMEOUT", (1.0, 0.2))
     released = threading.Event()
@@ -244,14 +246,14 @@ def test_timed_out_read_is_not_retried(
         vault.kv.metadata(PATH)
     assert raised.value.hung
     assert "no answer in time" in safe_message(raised.value)
-    assert len(server.asked(PLACE)) == 1
+    assert len(server.requests_to(PLACE)) == 1
     released.set()
     vault.close()
 
 
 @pytest.mark.parametrize("body", [b"<html>", b"null", b"[]", b'"no healthy upstream"', b"{}"])
 def test_vault_is_not_up_where_a_balancer_answers_for_it(
-    server: Answers, tmp_path: Path, body: bytes
+    server: ScriptedServer, tmp_path: Path, body: bytes
 ) -> None:
     """No body may raise an unexpected error, which would abort every cycle."""
     server.reply = lambda _request: Reply(503, body)
@@ -259,7 +261,7 @@ def test_vault_is_not_up_where_a_balancer_answers_for_it(
 
 
 def test_a_connection_that_was_idle_for_long_is_not_used_again(
-    server: Answers, tmp_path: Path
+    server: ScriptedServer, tmp_path: Path
 ) -> None:
     """A firewall may have forgotten the connection, and would then drop its packets."""
     connections: list[threading.Thread] = []  # the server has one thread for each
@@ -283,7 +285,9 @@ def test_a_connection_that_was_idle_for_long_is_not_used_again(
     assert third is fourth
 
 
-def test_no_cycle_waits_for_the_login_of_another_thread(server: Answers, tmp_path: Path) -> None:
+def test_no_cycle_waits_for_the_login_of_another_thread(
+    server: ScriptedServer, tmp_path: Path
+) -> None:
     """While Vault hangs, a failing service must still be rolled back."""
     answer = threading.Event()
 
@@ -295,7 +299,7 @@ def test_no_cycle_waits_for_the_login_of_another_thread(server: Answers, tmp_pat
     login = threading.Thread(target=vault.login)
     login.start()
     eventually(lambda: bool(server.requests))
-    vault.keep()
+    vault.renew_token_if_due()
     under_way = login.is_alive()
     answer.set()
     login.join()
@@ -319,7 +323,7 @@ def test_no_cycle_waits_for_the_login_of_another_thread(server: Answers, tmp_pat
     ],
 )
 def test_failed_login_is_sent_once_and_does_not_blame_the_credential(
-    server: Answers, tmp_path: Path, reply: Reply
+    server: ScriptedServer, tmp_path: Path, reply: Reply
 ) -> None:
     server.reply = lambda _request: reply
     vault = session(server, tmp_path, approle(tmp_path))
@@ -327,12 +331,12 @@ def test_failed_login_is_sent_once_and_does_not_blame_the_credential(
         with pytest.raises(VaultUnreachable) as raised:
             vault.login()
         assert "first" not in safe_message(raised.value)
-        assert len(server.asked("/login")) == number
+        assert len(server.requests_to("/login")) == number
     vault.close()
 
 
 def test_a_refused_credential_waits_for_its_file_or_for_the_lockout(
-    server: Answers, tmp_path: Path
+    server: ScriptedServer, tmp_path: Path
 ) -> None:
     """At most four logins are refused within the window, whatever the file contains."""
     clock = Clock()
@@ -343,7 +347,7 @@ def test_a_refused_credential_waits_for_its_file_or_for_the_lockout(
         with pytest.raises(LoginRefused) as raised:
             vault.login()
         assert "secret-" not in safe_message(raised.value)
-        return len(server.asked("/login"))
+        return len(server.requests_to("/login"))
 
     assert [tried() for _ in range(10)][-1] == 1
     clock.now += 961
@@ -360,7 +364,7 @@ def test_a_refused_credential_waits_for_its_file_or_for_the_lockout(
 
 
 def test_a_token_is_renewed_at_two_thirds_and_replaced_at_nine_tenths(
-    server: Answers, tmp_path: Path
+    server: ScriptedServer, tmp_path: Path
 ) -> None:
     clock = Clock()
     left = [60.0, 60.0, 60.0, 20.0]  # granted TTLs; the last reaches the token's max_ttl
@@ -373,12 +377,12 @@ def test_a_token_is_renewed_at_two_thirds_and_replaced_at_nine_tenths(
     server.reply = reply
     vault = session(server, tmp_path, approle(tmp_path), clock)
     vault.login()
-    assert vault.pause == 40
+    assert vault.seconds_until_renewal == 40
     calls = []
     for _ in range(200):
         clock.now += 1
         before = len(server.requests)
-        vault.keep()
+        vault.renew_token_if_due()
         calls += [(clock.now, r.path) for r in server.requests[before:]]
     start = clock.now - 200
     assert [(int(at - start), path.rpartition("/")[2]) for at, path in calls[:4]] == [
@@ -391,7 +395,7 @@ def test_a_token_is_renewed_at_two_thirds_and_replaced_at_nine_tenths(
 
 
 def test_short_last_renewal_causes_a_login_two_seconds_before_expiry(
-    server: Answers, tmp_path: Path
+    server: ScriptedServer, tmp_path: Path
 ) -> None:
     """Vault reports whole seconds, so nine tenths of seven may be after the expiry."""
     clock = Clock()
@@ -399,11 +403,11 @@ def test_short_last_renewal_causes_a_login_two_seconds_before_expiry(
     vault = session(server, tmp_path, approle(tmp_path), clock)
     vault.login()
     clock.now += 20
-    vault.keep()
-    assert vault.pause == 5
+    vault.renew_token_if_due()
+    assert vault.seconds_until_renewal == 5
     clock.now += 5
-    vault.keep()
-    assert len(server.asked("/login")) == 2
+    vault.renew_token_if_due()
+    assert len(server.requests_to("/login")) == 2
     vault.close()
 
 
@@ -411,7 +415,7 @@ def test_short_last_renewal_causes_a_login_two_seconds_before_expiry(
     "trouble", [Reply(503, {"errors": ["sealed"]}), Reply(403, {"errors": []})]
 )
 def test_failing_renewals_lead_to_one_login_without_a_storm(
-    server: Answers, tmp_path: Path, trouble: Reply
+    server: ScriptedServer, tmp_path: Path, trouble: Reply
 ) -> None:
     clock = Clock()
     server.reply = lambda r: trouble if r.path.endswith("renew-self") else granted(60)
@@ -419,13 +423,15 @@ def test_failing_renewals_lead_to_one_login_without_a_storm(
     vault.login()
     for _ in range(100):
         clock.now += 1
-        vault.keep()
-    assert len(server.asked("/login")) == 2
-    assert 1 <= len(server.asked("renew-self")) <= 6
+        vault.renew_token_if_due()
+    assert len(server.requests_to("/login")) == 2
+    assert 1 <= len(server.requests_to("renew-self")) <= 6
     vault.close()
 
 
-def test_token_file_read_during_an_outage_is_still_renewed(server: Answers, tmp_path: Path) -> None:
+def test_token_file_read_during_an_outage_is_still_renewed(
+    server: ScriptedServer, tmp_path: Path
+) -> None:
     clock = Clock()
     server.reply = lambda _request: Reply(503, {"errors": ["Vault is sealed"]})
     vault = session(server, tmp_path, clock=clock)
@@ -434,25 +440,27 @@ def test_token_file_read_during_an_outage_is_still_renewed(server: Answers, tmp_
     life = {"ttl": 60, "renewable": True}
     server.reply = lambda r: Reply(200, {"data": life}) if "lookup" in r.path else granted(60)
     vault.login()
-    assert vault.pause == 40
+    assert vault.seconds_until_renewal == 40
     clock.now += 41
-    vault.keep()
-    assert server.asked("renew-self")
+    vault.renew_token_if_due()
+    assert server.requests_to("renew-self")
     vault.close()
 
 
-def test_unrenewable_file_token_causes_no_busy_loop(server: Answers, tmp_path: Path) -> None:
+def test_unrenewable_file_token_causes_no_busy_loop(server: ScriptedServer, tmp_path: Path) -> None:
     clock = Clock()
     server.reply = lambda _request: Reply(200, {"data": {"ttl": 60, "renewable": False}})
     vault = session(server, tmp_path, clock=clock)
     vault.login()
     clock.now += 59
-    vault.keep()
-    assert vault.pause is None
+    vault.renew_token_if_due()
+    assert vault.seconds_until_renewal is None
     vault.close()
 
 
-def test_a_fresh_id_every_five_minutes_locks_no_role_out(server: Answers, tmp_path: Path) -> None:
+def test_a_fresh_id_every_five_minutes_locks_no_role_out(
+    server: ScriptedServer, tmp_path: Path
+) -> None:
     """Vault counts until 15 minutes pass without a refusal, so the window must not slide."""
     clock = Clock()
     server.reply = lambda _request: Reply(400, {"errors": ["invalid role or secret ID"]})
@@ -471,19 +479,19 @@ def test_a_fresh_id_every_five_minutes_locks_no_role_out(server: Answers, tmp_pa
     vault.close()
 
 
-def test_a_fresh_token_in_the_file_is_taken_at_once(server: Answers, tmp_path: Path) -> None:
+def test_a_fresh_token_in_the_file_is_taken_at_once(server: ScriptedServer, tmp_path: Path) -> None:
     server.reply = lambda _request: Reply(200, {"data": {"ttl": 0}})
     vault = session(server, tmp_path)
     vault.login()
     (tmp_path / "token").write_text("fresh")
-    vault.keep()
+    vault.renew_token_if_due()
     vault.login()
     assert server.requests[-1].headers["X-Vault-Token"] == "fresh"
     vault.close()
 
 
 def test_only_a_wrapped_secret_id_of_our_mount_is_unwrapped(
-    server: Answers, tmp_path: Path
+    server: ScriptedServer, tmp_path: Path
 ) -> None:
     paths = ["auth/approle/role/other/secret-id-accessor", "sys/wrapping/wrap", "secret/data/x"]
 
@@ -497,6 +505,6 @@ def test_only_a_wrapped_secret_id_of_our_mount_is_unwrapped(
         vault = session(server, tmp_path, approle(tmp_path, wrapped=True))
         with pytest.raises(LoginRefused, match="wraps something else"):
             vault.login()
-        assert not server.asked("unwrap")
+        assert not server.requests_to("unwrap")
         vault.close()
         paths.pop(0)

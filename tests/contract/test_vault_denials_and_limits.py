@@ -13,7 +13,7 @@ import pytest
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.report.vault_status.documents import packed
+from bridge.report.vault_status.documents import pack_as_string
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, TooManyStrings
@@ -75,7 +75,7 @@ def test_a_second_policy_reaches_the_bridge_at_a_bounded_rate_of_logins(lab: Lab
     assert NEW_LOGIN not in refusal.hint
     assert 5 <= role.count("/login") <= 10
     assert role.count("/revoke-self") == role.count("/login") - 1
-    assert role.vault.logins == 1
+    assert role.vault.login_count == 1
 
     role.grant()
     assert role.refusal_after(65) is None
@@ -167,7 +167,7 @@ def test_a_command_waits_out_a_quota_that_never_yields_only_once(
         server.reply = lambda r: limited if "secret" in r.path else Reply(200, {"data": {}})
         settings = VaultSettings(address=server.address, auth=TokenFile(str(tmp_path / "token")))
         vault, start = Vault.for_command(settings, clock), clock.now
-        vault.heed(_Sleeper(clock))
+        vault.set_cancellation(_Sleeper(clock))
         for path in ("a", "b", "c"):
             with pytest.raises(VaultUnreachable):
                 vault.kv.metadata(KvPath("", "secret", path), patient=False)
@@ -185,4 +185,4 @@ def test_a_document_with_too_many_entries_is_accepted_as_one_string(lab: Lab) ->
         for data in ({"paths": {f"p{n}": "x" for n in range(11_000)}}, {"rows": ["x"] * 11_000}):
             with pytest.raises(TooManyStrings):
                 store.write("index", data)
-            assert store.write("index", packed(data)).version
+            assert store.write("index", pack_as_string(data)).version

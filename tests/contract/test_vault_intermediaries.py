@@ -36,10 +36,10 @@ def test_a_token_is_still_renewed_in_time(server, tmp_path, place, reply):
     end = clock.now + 60
     with closing(session(server, tmp_path, clock=clock)) as vault:
         vault.login()
-        while clock.now + vault.pause < end:
-            clock.now += vault.pause + 0.01
-            vault.keep()
-    assert len(server.asked("renew-self")) == 1 + (place == "renew-self")
+        while clock.now + vault.seconds_until_renewal < end:
+            clock.now += vault.seconds_until_renewal + 0.01
+            vault.renew_token_if_due()
+    assert len(server.requests_to("renew-self")) == 1 + (place == "renew-self")
 
 
 @pytest.mark.parametrize("reply", FOREIGN + LIKE_VAULT)
@@ -73,7 +73,7 @@ def test_a_standby_that_is_behind_costs_no_credential(server, tmp_path, status, 
     with closing(session(server, tmp_path, clock=clock, custody=Custody("c"))) as vault:
         lease = vault.leases.issue(ROLE, {}).lease
         assert server.requests[-1].headers["X-Vault-Index"] == "7"
-        assert not server.asked("revoke")
+        assert not server.requests_to("revoke")
         assert vault.take_rate_limited() == []
         clock.now += 60
         vault.leases.lease(lease)
@@ -84,7 +84,7 @@ def test_a_login_that_credentials_depend_on_is_not_revoked(server, tmp_path):
     server.reply = first("create/c", granted(accessor="a", orphan=False))
     with closing(session(server, tmp_path, approle(tmp_path), custody=Custody("c"))) as vault:
         vault.leases.issue(ROLE, {})
-    assert not server.asked("revoke")
+    assert not server.requests_to("revoke")
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,7 @@ def test_a_cache_never_sees_the_same_request_twice(server, tmp_path):
         with closing(session(server, tmp_path, custody=Custody("held", 60))) as vault:
             vault.leases.issue(ROLE, {})
             vault.leases.issue(ROLE, {})
-    assert len(server.asked("token/create")) == 4
+    assert len(server.requests_to("token/create")) == 4
     assert len(set(map(repr, server.requests))) == len(server.requests)
 
 
@@ -43,7 +43,7 @@ def test_the_client_takes_nothing_from_the_environment(server, tmp_path, monkeyp
         with closing(session(server, tmp_path, approle(tmp_path))) as vault:
             vault.login()
     assert other.requests == []
-    [login] = server.asked("login")
+    [login] = server.requests_to("login")
     assert not login.headers.keys() & {"X-Vault-Token", "X-Vault-Namespace", "Authorization"}
 
 

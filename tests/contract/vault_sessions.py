@@ -8,14 +8,14 @@ from typing import Any
 from bridge.model.configuration.settings import AppRole, Auth, Custody, TokenFile, VaultSettings
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
-from tests.support.answers import Answers, Reply, Request
+from tests.support.answers import Reply, Request, ScriptedServer
 
 PATH = KvPath("", "secret", "shop/db")
 TOKEN = "hvs.c4n4ry"
 
 
 def session(
-    server: Answers,
+    server: ScriptedServer,
     folder: Path,
     auth: Auth | None = None,
     clock: Any = None,

@@ -136,7 +136,7 @@ def test_a_move_to_another_server_leaves_no_user_on_the_former(lab, shop, stage)
         for name, hcl in lab.json("policy")["policies"].items():
             lab.vault.policy(name, hcl)
         lab.start()
-        eventually(lambda: bool(former.can_login(*former_login)))  # the reason of a refusal
+        eventually(lambda: bool(former.login_error(*former_login)))  # the reason of a refusal
     shop.serve(_login_in(scene.holders.held()))
 
 

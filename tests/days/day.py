@@ -156,7 +156,7 @@ class Day:
         if name == "db" and self.row.is_leased:
             self._operator.rotate("db", "", at_once=self.row.secret == "leak", first=False)
             if revokes:
-                self._leases.revoked(next(iter(self._leases.history)))
+                self._leases.revoke_as_admin(next(iter(self._leases.history)))
         else:
             self.bridge.write(name, f"{name}2")
         if revokes:

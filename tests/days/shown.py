@@ -5,9 +5,9 @@ from __future__ import annotations
 from unittest.mock import patch
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.reuse.planner import Planner
-from bridge.decide.status.advice import next_steps
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.reuse.planner import IncrementalPlanner
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -22,11 +22,11 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service_kinds import with_kinds
-from bridge.observe.swarm.by_group import DerivedView
+from bridge.observe.swarm.derived_view import DerivedView
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.verdict import EXIT_CODES, Goal
+from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.days.stack import secrets_by_service
@@ -74,7 +74,7 @@ class Sidecar(Bench):
         if self._checks_reuse or name in self._processes:
             return super().process(name)
         with (
-            patch("tests.model.harness.process.CheckedPlanner", lambda _: Planner()),
+            patch("tests.model.harness.process.CheckedPlanner", lambda _: IncrementalPlanner()),
             patch("tests.model.harness.process.CheckedView", lambda _: DerivedView()),
         ):
             return super().process(name)
@@ -97,9 +97,9 @@ class Sidecar(Bench):
         is_due = self._has_written or now - self._latest_cycle_at >= LONGEST_SLEEP
         if self.swarm.contents() != self._contents_after_cycle:
             # Tasks cause no event, so only a bridge that has work in progress reads them at once.
-            events = self.swarm.happened()
+            events = self.swarm.take_events()
             for event in events:
-                self.process().reconciler.follower.heard(event)
+                self.process().reconciler.swarm_cache.heard(event)
             is_due = is_due or bool(events) or not plan.finished
         if not (is_due or plan.doubtful or (plan.wake_at and plan.wake_at <= now)):
             return False
@@ -127,10 +127,11 @@ class Sidecar(Bench):
     def status(self):
         """Return the exit code of `status`, and its advice for each secret."""
         swarm, now = with_kinds(self.look(), self.desired.rollout), self.clock()
-        world = World(infer_vault(self.desired, swarm, now, {}), swarm)
+        world = World(infer_vault_view(self.desired, swarm, now, {}), swarm)
         plan = decide(self.desired, world, Memory(), now)
         advice = {
-            c.name: [step.action or step.text for step in next_steps(c)] for c in plan.conditions
+            c.name: [step.action or step.text for step in advice_steps_for(c)]
+            for c in plan.conditions
         }
         return exit_code(plan), advice
 
@@ -146,11 +147,11 @@ class Sidecar(Bench):
     def _goal(self, name):
         if self.entries()[name].leased:
             newest = max(2, len(self.vault.leases.history))
-            return Goal(f"db/creds/{name}", Version(newest, ""), None, until_unused=True)
+            return WaitGoal(f"db/creds/{name}", Version(newest, ""), None, until_unused=True)
         number = self.vault.current(name)
         created = self.vault.documents[name]["versions"][str(number)]["created_time"]
         version = Version(number, created)
-        return Goal(f"kv/{name}", version, version, until_unused=True)
+        return WaitGoal(f"kv/{name}", version, version, until_unused=True)
 
 
 def _entry(row, name, services):

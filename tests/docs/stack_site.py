@@ -229,7 +229,7 @@ class Site:
     def logs_in(self):
         """Log in with the credential that the tasks have, and return its user."""
         dsn = urlsplit(self.file("shop_dsn"))
-        refusal = self.postgres.can_login(dsn.username, unquote(dsn.password), database="shop")
+        refusal = self.postgres.login_error(dsn.username, unquote(dsn.password), database="shop")
         assert not refusal
         return dsn.username
 
@@ -297,7 +297,7 @@ class Site:
             'vault-bridge wait secret/rotate/shop --version "$request" --until unused'
         )
         login = self.file("pg_user"), self.file("pg_password")
-        assert not self.postgres.can_login(*login, database="shop")
+        assert not self.postgres.login_error(*login, database="shop")
 
     def trust_a_new_ca(self):
         """Vault has the new certificate already, which is the harder of the page's two cases."""

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from bridge.model.reasons import Reason, State
-from bridge.report.metrics.definitions import METRICS, PREFIX, Kind
+from bridge.report.metrics.definitions import METRICS, PREFIX, MetricType
 from tests.support.lab import ROOT
 from tests.support.prometheus import ALERTS, DASHBOARD, dashboard_queries, promtool
 
@@ -24,10 +24,10 @@ def _rules() -> list[dict[str, Any]]:
 
 
 def _exposed() -> set[str]:
-    names = {metric.full for metric in METRICS}
+    names = {metric.full_name for metric in METRICS}
     for metric in METRICS:
-        if metric.kind == Kind.HISTOGRAM:
-            names |= {f"{metric.full}_{part}" for part in ("bucket", "sum", "count")}
+        if metric.kind == MetricType.HISTOGRAM:
+            names |= {f"{metric.full_name}_{part}" for part in ("bucket", "sum", "count")}
     return names
 
 

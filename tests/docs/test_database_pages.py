@@ -104,7 +104,7 @@ class Reader:
         return [len(spec.get("Secrets", ())) for spec in specs] == [2, 2]
 
     def can_login(self, credential: Credential) -> bool:
-        return not self.postgres.can_login(*credential, database=self.database)
+        return not self.postgres.login_error(*credential, database=self.database)
 
 
 def test_rotate_static_roles(quick: Scene, clean: Postgres) -> None:

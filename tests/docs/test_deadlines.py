@@ -9,7 +9,7 @@ from urllib.parse import unquote, urlsplit
 
 import pytest
 
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from tests.docs.pages import blocks, for_a_test, sections, steps
 from tests.docs.stack_site import DATABASE, site  # noqa: F401 - a fixture
 from tests.support.inbox import WebInbox
@@ -81,11 +81,13 @@ def test_a_seal_and_a_removed_entry_are_announced_before_logins_fail(site):  # n
     assert (removed["reason"], removed["cause"]) == ("LeaseEnding", "Unmapped")
     for text in (*warnings, removed["message"], inbox.got[-1]["message"]):
         date = re.search(r"expires\s+at\s+(\S+),\s+and\s+shop_api", text)[1]
-        assert moment(date) == pytest.approx(moment(removed["created"]) + MAX_TTL, abs=120)
+        assert parse_seconds(date) == pytest.approx(
+            parse_seconds(removed["created"]) + MAX_TTL, abs=120
+        )
     installation.logs_in()
 
     sh("vault lease revoke -sync -prefix database/creds/shop")
     dsn = urlsplit(installation.file("shop_dsn"))
-    assert installation.postgres.can_login(dsn.username, unquote(dsn.password), database="shop")
+    assert installation.postgres.login_error(dsn.username, unquote(dsn.password), database="shop")
     eventually(lambda: "no longer valid" in status(installation, 3)["message"], seconds=300)
     assert "no longer valid" in sh("vault-bridge list", 3)

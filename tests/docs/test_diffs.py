@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from bridge.config import load
-from bridge.setup.first_config import Answers, FirstSecret, config_text
-from bridge.setup.stack import stack
+from bridge.setup.first_config import Answers, InitialSecret, config_text
+from bridge.setup.stack import stack_text
 from tests.docs.diffs import file_of, patched
 from tests.docs.pages import bash, blocks, script_of
 from tests.support.lab import ROOT
@@ -28,13 +28,13 @@ def diffs_of(page):
 
 @pytest.fixture
 def files():
-    secret = FirstSecret.read("db_password=shop/db:password")
+    secret = InitialSecret.read("db_password=shop/db:password")
     answers = Answers(address="https://vault", ca="ca.pem", secrets=(secret,))
     readme = (ROOT / "README.md").read_text()
     return {
         CONFIG: config_text(answers),
         UNIT: (ROOT / "config/vault-bridge.service").read_text(),
-        "/etc/vault-bridge/bridge.yml": stack(answers, guard=True, networks=["infra"]),
+        "/etc/vault-bridge/bridge.yml": stack_text(answers, guard=True, networks=["infra"]),
         "shop.yml": re.search(r"cat > shop.yml .*\n((?s:.*?))YAML\n", readme)[1],
     }
 

@@ -17,7 +17,7 @@ from tests.docs.leak_page import COMMANDS, PAGE, leak_block
 from tests.docs.pages import bash, blocks, instead, sections, tools
 from tests.support.database import Database
 from tests.support.lab import BridgeProcess, Lab
-from tests.support.leases import ASKS, PATH, LeasedDatabase
+from tests.support.leases import PATH, ROTATE_ON_PATH, LeasedDatabase
 from tests.support.password_client import PasswordClients
 from tests.support.postgres import Postgres
 from tests.support.processes import eventually
@@ -225,12 +225,16 @@ def test_a_leaked_value_beside_a_field_that_has_changed(lab: Lab, on_unchanged: 
 @pytest.mark.parametrize("way", ["dynamic: rotate_on", "dynamic: now"])
 def test_a_dynamic_role_without_an_outage(lab: Lab, make: Make, way: str) -> None:
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=2)
     bridge = _started(leased)
     former = leased.credential()
     name = "secret/rotate/shop" if "rotate_on" in way else "shop_dsn"
-    _run(lab, (way,), {name: f"{lab.mount}/{ASKS}" if "rotate_on" in way else lab.name("db")})
+    _run(
+        lab,
+        (way,),
+        {name: f"{lab.mount}/{ROTATE_ON_PATH}" if "rotate_on" in way else lab.name("db")},
+    )
     leased.settle_on(2)
     bridge.wait_for("credential_ended")
     assert not leased.can_login(former)
@@ -240,7 +244,7 @@ def test_a_dynamic_role_without_an_outage(lab: Lab, make: Make, way: str) -> Non
 @pytest.mark.acceptance
 def test_a_leaked_credential_whose_successor_fails(lab: Lab, make: Make) -> None:
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     _started(leased)
     leaked = leased.credential()
@@ -262,7 +266,7 @@ def test_a_leaked_credential_whose_successor_fails(lab: Lab, make: Make) -> None
 def test_a_leaked_credential_to_which_an_operator_rolls_back(lab: Lab, make: Make) -> None:
     """Nothing has failed, yet the command must not report the revocation as done."""
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = _started(leased)
     leaked = leased.credential()
@@ -291,7 +295,7 @@ def test_a_leaked_credential_to_which_an_operator_rolls_back(lab: Lab, make: Mak
 def test_a_dynamic_role_at_once(lab: Lab, make: Make) -> None:
     """Vault and the label name the same lease; it is revoked at once, and replaced."""
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = _started(leased)
     former = leased.credential()
@@ -315,7 +319,7 @@ def test_a_dynamic_role_at_once(lab: Lab, make: Make) -> None:
 @pytest.mark.parametrize("way", ["dynamic: first", "dynamic: all"])
 def test_a_dynamic_role_at_once_in_other_ways(lab: Lab, make: Make, way: str) -> None:
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     _started(leased)
     former = leased.credential()
@@ -333,14 +337,14 @@ def test_a_dynamic_role_at_once_in_other_ways(lab: Lab, make: Make, way: str) ->
 @pytest.mark.acceptance
 def test_a_static_pair_without_an_outage(lab: Lab, make: Make) -> None:
     leased = make(static=("a", "b"))
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=2)
     bridge = _started(leased)
     former = leased.credential()
     replacements = {"database/static-roles/billing_": f"{leased.database.mount}/static-roles/"}
     before = _run(lab, ("static: role",), replacements)
     assert before.startswith(former[0])  # the user, and the time of its rotation
-    _run(lab, ("static: rotate_on",), {"secret/rotate/billing": f"{lab.mount}/{ASKS}"})
+    _run(lab, ("static: rotate_on",), {"secret/rotate/billing": f"{lab.mount}/{ROTATE_ON_PATH}"})
     leased.settle_on(2)
     bridge.wait_for("static_role_rotated")
     assert not leased.can_login(former)
@@ -350,7 +354,7 @@ def test_a_static_pair_without_an_outage(lab: Lab, make: Make) -> None:
 
 def test_a_static_pair_at_once(lab: Lab, make: Make) -> None:
     leased = make(static=("a", "b"))
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = _started(leased)
     former = leased.credential()
@@ -370,7 +374,7 @@ def test_a_lease_that_a_pipeline_wrote(lab: Lab, make: Make) -> None:
     """The revocation is reported, and nothing rolls until the pipeline has run."""
     leased = make(pipeline=True)
     leased.write()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = _started(leased)
     former = leased.credential()
@@ -390,7 +394,7 @@ def test_a_lease_that_a_pipeline_wrote(lab: Lab, make: Make) -> None:
 def test_the_bridges_own_token(lab: Lab, make: Make) -> None:
     """The bridge logs in again and no login fails: custody does not depend on that token."""
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=1)
     bridge = _started(leased)
     _run(lab, ("own: tokens",), {'"swarm-bridge"': '"bridge"'})

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.lab import ROOT, Lab
-from tests.support.machine import Machine, hindrance
+from tests.support.machine import Machine, why_machine_cannot_run
 from tests.support.processes import eventually
 
 UNIT = ROOT / "config/vault-bridge.service"
@@ -45,7 +45,7 @@ def test_unit_can_see_the_process_of_a_former_leader() -> None:
 
 
 @pytest.mark.acceptance
-@pytest.mark.skipif(bool(hindrance()), reason=hindrance())
+@pytest.mark.skipif(bool(why_machine_cannot_run()), reason=why_machine_cannot_run())
 def test_bridge_runs_under_systemd(lab: Lab, run_directory: Path) -> None:
     """The bridge rotates, reloads, is restarted after a crash, and stops."""
     lab.service("api", replicas=1)
@@ -91,7 +91,7 @@ def test_bridge_runs_under_systemd(lab: Lab, run_directory: Path) -> None:
 
 
 @pytest.mark.acceptance
-@pytest.mark.skipif(bool(hindrance()), reason=hindrance())
+@pytest.mark.skipif(bool(why_machine_cannot_run()), reason=why_machine_cannot_run())
 def test_the_guard_takes_the_socket_from_a_running_bridge(lab: Lab, run_directory: Path) -> None:
     lab.service("api", replicas=1)
     lab.secret("db", {"api": {"target": "db"}})

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from tests.docs.pages import blocks, instead, sections
 from tests.docs.stack_site import Site
 from tests.support.images import docker, import_bridge
@@ -284,7 +284,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         eventually(lambda: _paging(site) == {"down", "picky"})
 
         # A further try would be due once the task has stayed up, and no event says that none comes.
-        time.sleep(RECOVERED)
+        time.sleep(RECOVERY_PERIOD)
         assert "v1 may be revoked" in site.sh("vault-bridge wait secret/slow/key --until unused")
         site.sh("vault-bridge sync", 5)
         assert _reason(site, "db_password") == "RollFailed"

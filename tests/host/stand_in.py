@@ -18,7 +18,7 @@ from pathlib import Path
 from tests.support.isolation import PATH, Cgroup
 from tests.support.lab import ROOT
 from tests.support.machine import MOUNT_SYSTEM, START_SYSTEMD
-from tests.support.processes import ENDS_WITH_US, Server
+from tests.support.processes import DIES_WITH_PARENT, Server
 
 _DISK = """\
 space=$1 checkout=$2 ready=$3
@@ -143,7 +143,7 @@ class StandInHost:
         outside = self._system.process.pid
         systemd = Path(f"/proc/{outside}/task/{outside}/children").read_text().strip()
         command = [
-            *ENDS_WITH_US,
+            *DIES_WITH_PARENT,
             *("sh", "-euc", _ENTER, "enter", str(self._group / "shell")),
             *("nsenter", f"--target={systemd}", "--all"),
             *("sh", "-euc", f"cd {shlex.quote(str(ROOT))}\n{script}"),

@@ -4,8 +4,16 @@ import ast
 
 from tests.house.source import modules
 
-RAW = {"asides", "aside_for", "block_for", "open_record", "unproven_record", "never_run_by"}
-RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "untried"}  # elsewhere they mean other things
+RAW = {
+    "asides",
+    "quarantine_for",
+    "block_for",
+    "open_record",
+    "unproven_record",
+    "never_run_record",
+}
+# elsewhere they mean other things
+RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "untried_record"}
 READERS = {
     "bridge/released/verdicts.py",
     "credentials/usable.py",

@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.cli.wait.follow import exit_code
-from bridge.cli.wait.reader import Reader
+from bridge.cli.wait.follow import wait_exit_code
+from bridge.cli.wait.reader import RotationStatusReader
 from bridge.config import Configuration
 from bridge.model.configuration.settings import (
     DockerSettings,
@@ -21,12 +21,20 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.versions.labels import GOOD, labels_of
-from bridge.publish.vault_status.writer import Writer
+from bridge.publish.vault_status.writer import StatusWriter
 from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
 from bridge.sources.kv.kind import read_document
 from bridge.sources.kv.source import KvPath
-from tests.support.builders import BORN, NOW, desired_of, plan_of, service_of, wanted, world_of
+from tests.support.builders import (
+    NOW,
+    PATH_CREATED,
+    desired_of,
+    plan_of,
+    service_of,
+    wanted,
+    world_of,
+)
 from tests.support.proxy import Proxy
 
 DOCUMENT = "bridge-status/default/secrets/db"
@@ -63,7 +71,7 @@ class Scene:
         self.server.policy(self.policy, policy_hcl(self.desired, self.settings) + denied)
 
     def new_writer(self):
-        return Writer(
+        return StatusWriter(
             self.vault.session,
             self.settings.status,
             self.desired.instance,
@@ -80,7 +88,7 @@ class Scene:
     def world(self, tasks=None):
         document = read_document(self.metadata())
         labels = labels_of(self.desired.instance, "db", self.path.current(document, 0)[1])
-        secret = DockerSecret("id-db_v1", "db_v1", 0.0, {**labels, GOOD: BORN})
+        secret = DockerSecret("id-db_v1", "db_v1", 0.0, {**labels, GOOD: PATH_CREATED})
         service = service_of("api", "db_v1", update_started=0.0)
         return world_of({self.path: document}, [secret], [service], tasks)
 
@@ -89,15 +97,15 @@ class Scene:
         world, writer = world or self.world(), writer or self.writer
         self.now += after
         self.proxy.exchanges.clear()
-        writer.follow(self.configuration(), world, plan_of(self.desired, world), NOW)
+        writer.update_from_cycle(self.configuration(), world, plan_of(self.desired, world), NOW)
         while writer.write():
             pass
         return [(e.method, e.path.rpartition("/")[2]) for e in self.proxy.exchanges]
 
     def waiting(self, *instances, path="db"):
-        reader = Reader(self.user, f"{self.mount}/{path}", (), instances)
+        reader = RotationStatusReader(self.user, f"{self.mount}/{path}", (), instances)
         goal = reader.goal(None, until_unused=False)
-        return lambda: exit_code(reader.poll(goal))
+        return lambda: wait_exit_code(reader.poll(goal))
 
     def code(self, *instances, path="db"):
         return self.waiting(*instances, path=path)()

@@ -177,7 +177,7 @@ def test_a_path_waits_for_all_its_fields_and_takes_no_wrong_file(lab):
 def test_the_files_of_an_entry_are_copied_together(lab):
     values = _in_use(lab, "site_crt", private=b"\xff")
     for name in values:
-        lab.without(name)
+        lab.remove_from_config(name)
     files = {"crt": {"field": "crt"}, "key": {"field": "key"}}
     lab.secret("site", {}, files=files)
     assert "no service has a hand-made site_key" in _copy(lab, code=3)

@@ -10,7 +10,7 @@ import pytest
 from tests.docs.pages import bash, script_of
 from tests.integration.vault_status import PAGE, PICKY, wait
 from tests.integration.vault_team import Team
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 from tests.support.processes import eventually
 from tests.support.swarm import SLEEP
 
@@ -102,7 +102,7 @@ def test_an_overdue_credential(lab, leased_database):
     leased.settle_on(1)
     assert team.row()["expires"] > f"{datetime.now(UTC):%Y-%m-%dT%H:%M}"
     team.follow("reason=rotate")
-    output = wait(lab, "--until", "unused", path=ASKS)
-    assert f"of {lab.mount}/{ASKS}" not in output
+    output = wait(lab, "--until", "unused", path=ROTATE_ON_PATH)
+    assert f"of {lab.mount}/{ROTATE_ON_PATH}" not in output
     leased.note_canaries()
     assert team.row()["running_version"] == 2

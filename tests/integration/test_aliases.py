@@ -108,8 +108,8 @@ def test_the_release_before_aliases_removes_none(lab, tmp_path):
         lab.rotate("adopted")
         lab.rotate("made")
         assert released("sync", "--timeout", "5s").returncode in (0, 3)
-    lab.without("adopted")
-    lab.without("made")
+    lab.remove_from_config("adopted")
+    lab.remove_from_config("made")
     released("forget", lab.name("made"))
     released("sync", "--timeout", "5s")
     assert _read_by_new_service(lab, "late", "adopted", "made") == [adopted, created]

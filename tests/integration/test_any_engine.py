@@ -52,7 +52,7 @@ def test_credential_is_rotated_and_the_former_one_expires(
     bridge.wait_for("leads")
     lab.cli("rotate", lab.name("db"), "--wait=ended")
     second = _file(lab, "db")
-    assert not postgres.can_login(second["username"], second["password"], database=database.name)
+    assert not postgres.login_error(second["username"], second["password"], database=database.name)
     assert database.users() == {second["username"]} != {first["username"]}
     assert bridge.lines("lease_shortened")
 

@@ -10,11 +10,11 @@ from contextlib import closing
 
 import pytest
 
-from bridge.leader.lease import Lease
+from bridge.leader.lease import LeaderLease
 from bridge.model.configuration.settings import DockerSettings
-from bridge.model.stored.requests import WISH, Do, OperatorRequest
+from bridge.model.stored.requests import REQUEST_PREFIX, OperatorRequest, RequestCommand
 from bridge.model.text.times import timestamp
-from bridge.servers.label_writes import amend_state
+from bridge.servers.label_writes import update_existing_state
 from bridge.servers.swarm import Swarm
 from tests.support.audit_log import AuditedVault
 from tests.support.database import Database
@@ -39,9 +39,11 @@ def test_wait_names_the_next_read_and_a_request_does_not_wait_for_it(lab):
     assert lab.versions("db") == {1}
 
     # Only the request itself: a command on another manager cannot prompt this bridge.
-    request = OperatorRequest(do=Do.RETRY, at=timestamp(time.time()))
+    request = OperatorRequest(do=RequestCommand.RETRY, at=timestamp(time.time()))
     with closing(Swarm(DockerSettings(lab.swarm.host))) as swarm:
-        amend_state(swarm, lab.name("bridge"), {WISH + lab.name("db"): request.write()}, {})
+        update_existing_state(
+            swarm, lab.name("bridge"), {REQUEST_PREFIX + lab.name("db"): request.write()}, {}
+        )
     eventually(lambda: 2 in lab.versions("db"))
 
 
@@ -63,8 +65,8 @@ def test_the_guard_logs_changes_of_leader_and_counts_renewals(lab):
     lab.write_config()
     with closing(Swarm(DockerSettings(guard.address))) as swarm:
         for renewals in (3, 2):
-            lease = Lease(swarm, instance=lab.name("bridge"))
-            assert lease.hold()
+            lease = LeaderLease(swarm, instance=lab.name("bridge"))
+            assert lease.take_or_renew_if_due()
             assert all(lease.renew() for _ in range(renewals))
             if renewals == 3:
                 lease.release()

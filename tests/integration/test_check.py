@@ -19,7 +19,7 @@ def _findings(lab: Lab, code: int = 0) -> dict[str, list[str]]:
     return by_key
 
 
-def test_the_printed_policy_is_enough_and_nothing_more(lab: Lab) -> None:
+def test_printed_policy_is_sufficient_and_minimal(lab: Lab) -> None:
     """A rotation and all commands work with that policy, without Vault's default one."""
     lab.service("api", replicas=1)
     lab.secret("db", {"api": {}})
@@ -111,7 +111,7 @@ def test_one_cause_is_printed_once_and_json_has_every_finding(lab: Lab) -> None:
     lab.token_file.write_text(lab.vault.token)
 
     for name in names:
-        lab.without(name)
+        lab.remove_from_config(name)
         lab.secret(name, {"absent": {}}, kv={"mount": lab.name("absent")})
     assert _printed(lab, code=3)["error"] == 2  # the mount, and the service
 
@@ -258,11 +258,11 @@ def test_correcting_the_field_clears_a_refusal_that_is_stored(lab: Lab) -> None:
     (stored,) = [line for line in _findings(lab, code=3)["secrets.db"] if "FieldMissing" in line]
     assert "version 1" in stored
     assert lab.cli("check", code=3).count("FieldMissing") == 1
-    lab.without("db")
+    lab.remove_from_config("db")
     lab.rotate("moved", passwort="x")
     lab.secret("db", {"api": {}}, kv={"path": "moved", "field": "passwort"})
     assert "FieldMissing" not in lab.cli("check")
-    lab.without("db")
+    lab.remove_from_config("db")
     lab.secret("db", {"api": {}})
     findings = _findings(lab)
     assert not any("FieldMissing" in line for lines in findings.values() for line in lines)

@@ -46,7 +46,7 @@ def test_username_and_password_in_two_secrets_are_an_error(lab, database, leased
     (error,) = _messages(lab, "error", 3)
     assert f"{lab.name('db')} lacks the username and {lab.name('user')} lacks the password" in error
 
-    lab.without("user")
+    lab.remove_from_config("user")
     lab.service("api", replicas=0)
     files = {"user": {"field": "username"}, "password": {"field": "password"}}
     lab.leased("db", {"api": {}}, role, files=files)

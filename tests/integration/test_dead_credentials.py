@@ -63,7 +63,7 @@ def test_a_static_password_that_was_changed_is_replaced(lab: Lab, leased_databas
 @pytest.mark.acceptance
 def test_the_credential_of_a_deleted_role_is_revoked(lab: Lab, leased_database: Make) -> None:
     leased = leased_database(default_ttl="1h")
-    leased.first()
+    leased.issue_first_generation()
     lab.service("api", secrets=[(lab.name("db_v1"), "db")])
     lab.sync()
     former = leased.credential()
@@ -78,7 +78,7 @@ def test_the_credential_of_a_deleted_role_is_revoked(lab: Lab, leased_database: 
 def test_a_service_rolled_back_to_a_former_role_gets_a_new_credential(lab, leased_database):
     """I17: the rollback sets the new role's only generation aside."""
     leased = leased_database(default_ttl="1h", rollout={"bake": "10s"})
-    leased.first()
+    leased.issue_first_generation()
     lab.service("api", secrets=[(lab.name("db_v1"), "db")])
     leased.move_to("other")
     lab.start()

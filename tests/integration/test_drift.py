@@ -176,7 +176,7 @@ def test_removed_leased_credential_is_reissued(
 ) -> None:
     """No service has it, so the state config has kept its lease and its number."""
     leased = leased_database(default_ttl="5s")
-    leased.first()
+    leased.issue_first_generation()
     former = leased.labels()[1]["user"]
     leased.note_canaries()
     lab.swarm.call("DELETE", f"/secrets/{lab.name('db_v1')}")

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from bridge.errors import Exit
-from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from tests.support.as_a_user import create_service, mount, tasks_in_state, use_defaults, wait
 from tests.support.images import docker
 from tests.support.lab import Lab
@@ -179,7 +179,7 @@ def test_an_engine_restart_does_not_revive_old_crashes(tmp_path, own_swarm, vaul
         begin_outage(lab)
         await_ends(lab, 2, "failed")
         end_outage(lab)
-        time.sleep(LATELY + 10)  # nothing tells that the crashes have become old
+        time.sleep(RECENT_FAILURE_SECONDS + 10)  # nothing tells that the crashes have become old
         lab.status(code=0)
         (former,) = own_swarm.tasks(lab.name("api"))
         earlier_lines = len(bridge.lines("state"))

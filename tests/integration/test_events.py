@@ -10,7 +10,7 @@ from bridge.config import load
 from bridge.decide.next_cycle import cadence
 from bridge.loop.controller import Loop
 from tests.support.lab import Lab
-from tests.support.processes import PATIENCE
+from tests.support.processes import WAIT_TIMEOUT
 
 
 def test_a_roll_is_followed_by_events_alone(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -21,8 +21,8 @@ def test_a_roll_is_followed_by_events_alone(lab: Lab, monkeypatch: pytest.Monkey
     lab.rotate("db")
     lab.sync()
     value = lab.rotate("db")
-    monkeypatch.setattr(cadence, "ROLLING_LOOK", 3600.0)
+    monkeypatch.setattr(cadence, "ROLLOUT_POLL_INTERVAL", 3600.0)
     with closing(Loop(load(str(lab.write_config()), {}), ttl=3600.0)) as loop:
-        plan, finished = loop.sync(PATIENCE)
+        plan, finished = loop.sync(WAIT_TIMEOUT)
     assert finished, plan.conditions
     assert lab.swarm.read(lab.name("api"), "db") == [value, value]

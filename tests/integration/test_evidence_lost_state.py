@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 
@@ -57,7 +57,7 @@ def _assert_loss_is_reported(lab, files, bridge):
     assert f"**Not verified:** at {at} " in page
     assert "oldest version in use is 3" in page
     assert "crash" not in page
-    later = _report(lab, files, "--since", timestamp(moment(at) + 1), code=0)
+    later = _report(lab, files, "--since", timestamp(parse_seconds(at) + 1), code=0)
     assert "Evidence: whole." in later
     return page
 

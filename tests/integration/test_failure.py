@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from bridge.model.swarm.service import LATELY
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from tests.integration.poison import POISON
 from tests.support.inbox import WebInbox
 from tests.support.lab import Lab
@@ -92,7 +92,7 @@ def test_poisoned_version_is_rolled_back_and_not_retried(
     if cases is _ALL:
         # This many rollbacks take so long that the first verdicts would become final just below.
         updates = [lab.updates(engine, name) for name in names]
-        time.sleep(RECOVERED)
+        time.sleep(RECOVERY_PERIOD)
         lab.cli("sync", code=5)
         assert [lab.updates(engine, name) for name in names] == updates
 
@@ -153,9 +153,7 @@ def test_the_others_are_held_while_one_has_failed(lab: Lab) -> None:
 
 
 @pytest.mark.delivery
-def test_a_failure_that_one_bridge_has_reported_recovers_under_the_next(
-    lab: Lab, inbox: WebInbox
-) -> None:
+def test_new_leader_reports_recovery_of_earlier_failure(lab: Lab, inbox: WebInbox) -> None:
     """The alert that the first message opened is closed."""
     lab.notify(f"json://{inbox.address}/hook", events=["failed", "recovered"], held_after="10m")
     lab.settings(rollout={"bake": "1s"})
@@ -313,7 +311,7 @@ def _assert_recovers(lab, bridge, accepted, replicas=1, *, start_first=False):
         # The rollback may not reach the slot that crashed, or with `start-first` leave its newest
         # task running. Swarm then goes on remembering the crash.
         bridge.wait_for("good", 300)
-        bridge.wait_for("unused", LATELY + 30)
+        bridge.wait_for("unused", RECENT_FAILURE_SECONDS + 30)
     assert lab.status(code=None)["pw"]["unused"] == [1]
     assert lab.swarm.read(lab.name("api"), "pw") == ["present"] * replicas
 

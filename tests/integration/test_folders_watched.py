@@ -19,7 +19,7 @@ from bridge.sources.kv.source import KvPath
 from tests.contract.sides import new_mount
 from tests.support.builders import desired_of, wanted
 from tests.support.lab import Lab
-from tests.support.processes import PATIENCE, eventually
+from tests.support.processes import WAIT_TIMEOUT, eventually
 from tests.support.proxy import Proxy
 from tests.support.vault import VaultServer
 
@@ -60,7 +60,7 @@ class _Watched:
             Clock(),
         )
         self.wakeups: SimpleQueue[None] = SimpleQueue()
-        self.watcher.go_on(lambda: False)
+        self.watcher.resume(lambda: False)
 
     def versions(self) -> Counter[int]:
         """Return how many paths are known to be at each version."""
@@ -71,7 +71,7 @@ class _Watched:
 
     def wait_for(self, versions: dict[int, int]) -> None:
         while self.versions() != versions:
-            self.wakeups.get(timeout=PATIENCE)
+            self.wakeups.get(timeout=WAIT_TIMEOUT)
 
     def take_requests(self) -> Counter[str]:
         """Count the requests since the last call, by the part of the mount's API."""

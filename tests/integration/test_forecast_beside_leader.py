@@ -11,6 +11,6 @@ def test_only_without_a_leader_does_an_alias_need_a_new_credential(lab, leased_d
     with lab.loop() as command:
         assert actions_of(command.plan()[1], MintGeneration)
     with lab.loop() as leader, lab.loop() as command:
-        assert leader.lead()
+        assert leader.try_to_lead()
         assert not actions_of(command.plan()[1], MintGeneration)
     assert len(leased.users()) == 1

@@ -19,12 +19,12 @@ from bridge.guard.server import MAX_BODY
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.reasons import Reason
 from bridge.model.swarm.engine_rights import config_filters
-from bridge.model.swarm.service import STACK
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.model.swarm.service import STACK_LABEL
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from tests.support.guarded_swarm import API, DATA, PREFIX, GuardedSwarm
 from tests.support.lab import Lab
-from tests.support.processes import PATIENCE, eventually
+from tests.support.processes import WAIT_TIMEOUT, eventually
 from tests.support.swarm import SLEEP, PrivateSwarm
 
 Answer = tuple[int, Any]
@@ -121,14 +121,14 @@ def test_a_count_changes_only_to_zero_for_a_job_and_with_its_references(lab: Lab
 
 def test_an_own_secret_may_leave_its_stack_and_join_none(lab: Lab) -> None:
     swarm = GuardedSwarm(lab)
-    own, shop = swarm.labels("db", adopted="x"), {STACK: "shop"}
+    own, shop = swarm.labels("db", adopted="x"), {STACK_LABEL: "shop"}
     for name in ("db_v5", "theirs"):
         swarm.ids[name] = lab.swarm.create_secret(lab.name(name), b"x", shop | {"team": "x"})
     shown = swarm.guard.send("GET", f"{API}/secrets/{swarm.ids['db_v5']}")[1]
     assert shown["Spec"]["Labels"] == shop
     for name, wanted, rule, result in (
         ("theirs", {}, "owner", shop),
-        ("db_v5", own | {STACK: "other"}, "labels", shop),
+        ("db_v5", own | {STACK_LABEL: "other"}, "labels", shop),
         ("db_v5", own | shop, "", own | shop),
         ("db_v5", own, "", own),
         ("db_v5", own | shop, "labels", own),
@@ -224,7 +224,7 @@ def test_the_bridge_sees_the_same_swarm_and_nothing_more(lab: Lab) -> None:
         assert PrivateSwarm.ADDRESS not in json.dumps(answers)
 
         def are_equal() -> bool:
-            one, other = (look_at_swarm(each, swarm.instance, 0) for each in (direct, guarded))
+            one, other = (read_swarm_view(each, swarm.instance, 0) for each in (direct, guarded))
             return replace(one, secrets=()) == replace(other, secrets=())
 
         eventually(are_equal, 30)
@@ -387,7 +387,7 @@ def test_an_entry_that_only_the_bridge_has_is_held_until_the_guard_has_it_too(la
     lab.rotate("key")
     with lab.loop() as loop:
         guard.configure(former)
-        plan, _ = loop.sync(PATIENCE)
+        plan, _ = loop.sync(WAIT_TIMEOUT)
     (hold,) = [each for each in plan.conditions if each.reason == Reason.SWARM_REFUSED]
     assert (hold.name, "guard.md" in hold.message) == (lab.name("key"), True)
     assert (lab.versions("db"), lab.versions("key")) == ({1}, set())

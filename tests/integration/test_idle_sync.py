@@ -9,38 +9,38 @@ from unittest.mock import patch
 
 from bridge.config import load
 from bridge.loop.controller import Loop
-from bridge.loop.watch import Watch
+from bridge.loop.watch import Observer
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import State
 from bridge.observe.swarm.cache import SwarmCache
-from bridge.observe.vault.read import look_at
-from tests.support.lab import PATIENCE, Lab
+from bridge.observe.vault.read import read_unit
+from tests.support.lab import WAIT_TIMEOUT, Lab
 
 
 def _cycles_of_sync(lab: Lab, meanwhile: Callable[[], object] = lambda: None) -> list[CycleReport]:
     """Run a ``sync`` whose reads of Vault begin only when it waits for them. Events are lost."""
     waits = threading.Event()
-    wait_for_vault = Watch.wait_for_vault
+    wait_for_vault = Observer.wait_for_vault
 
     def wait(watch, _seconds):
         if not waits.is_set():
             meanwhile()
             waits.set()
-        wait_for_vault(watch, PATIENCE)
+        wait_for_vault(watch, WAIT_TIMEOUT)
 
     def read_late(*arguments, **options):
-        waits.wait(PATIENCE)
-        return look_at(*arguments, **options)
+        waits.wait(WAIT_TIMEOUT)
+        return read_unit(*arguments, **options)
 
     cycles: list[CycleReport] = []
     with (
-        patch("bridge.observe.vault.watcher.FIRST_LOOK", 0.3),
-        patch("bridge.observe.vault.watcher.look_at", read_late),
-        patch.object(Watch, "wait_for_vault", wait),
+        patch("bridge.observe.vault.watcher.FIRST_READ_TIMEOUT", 0.3),
+        patch("bridge.observe.vault.watcher.read_unit", read_late),
+        patch.object(Observer, "wait_for_vault", wait),
         patch.object(SwarmCache, "heard"),
         closing(Loop(load(str(lab.write_config()), {}), ttl=300)) as loop,
     ):
-        _, finished = loop.sync(10 * PATIENCE, cycles.append)
+        _, finished = loop.sync(10 * WAIT_TIMEOUT, cycles.append)
     assert finished
     return cycles
 

@@ -8,14 +8,14 @@ import time
 import pytest
 
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.report.next_step import next_step
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE, SLEEPER
 
 pytestmark = pytest.mark.delivery
 
-IN_A_STACK = {"Labels": {STACK: "shop"}}
+IN_A_STACK = {"Labels": {STACK_LABEL: "shop"}}
 
 
 def _create(lab, name, restart, replicas=1, script="true", **container):
@@ -158,7 +158,7 @@ def test_a_run_that_begins_just_before_the_update_is_not_restarted(lab):
 
 def test_a_held_job_raises_the_alarm_before_its_credential_expires(lab, leased_database):
     leased = leased_database(services=(), default_ttl="30s", max_ttl="30s")
-    leased.first()
+    leased.issue_first_generation()
     (user,) = leased.users()
     _create(lab, "report", "none")
     bridge = lab.start()

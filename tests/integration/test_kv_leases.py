@@ -49,7 +49,7 @@ def test_a_pipelines_rotations_refuse_no_login(lab: Lab, make: Make, rotations: 
 def test_foreign_lease_is_held_and_nothing_is_revoked(lab: Lab, make: Make) -> None:
     leased = make()
     leased.write()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     lab.start()
     leased.settle_on(1)
@@ -76,7 +76,7 @@ def test_lease_shared_by_two_versions_stays_valid(lab: Lab, make: Make) -> None:
     """Another field of the path was changed, and the credential was not."""
     leased = make()
     fields = leased.write()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     lab.start()
     leased.settle_on(1)
@@ -89,7 +89,7 @@ def test_lease_shared_by_two_versions_stays_valid(lab: Lab, make: Make) -> None:
 def test_revoked_lease_is_reported_until_the_pipeline_writes_again(lab: Lab, make: Make) -> None:
     leased = make()
     leased.write()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     lab.start()
     leased.settle_on(1)

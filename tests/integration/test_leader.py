@@ -15,18 +15,18 @@ from dataclasses import replace
 import pytest
 
 from bridge.config import load
-from bridge.leader.lease import Lease, holder_of
+from bridge.leader.lease import LeaderLease, read_lease_holder
 from bridge.loop.controller import Loop
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.cycle.leadership import HOLDER, Holder, lease_config_name
+from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, lease_config_name
 from bridge.model.cycle.memory import Result
 from bridge.servers.swarm import Swarm
 from tests.support.bridges import BridgeService
-from tests.support.lab import ALONE, Lab
+from tests.support.lab import OWN_PID_NAMESPACE, Lab
 from tests.support.leases import LeasedDatabase
-from tests.support.processes import PATIENCE, eventually
-from tests.support.proxy import Exchange, Phase, Proxy, no_trouble
+from tests.support.processes import WAIT_TIMEOUT, eventually
+from tests.support.proxy import Exchange, Phase, Proxy, pass_through
 from tests.support.swarm import PrivateSwarm
 
 TTL = 3.0
@@ -41,7 +41,7 @@ def _running(loop: Loop) -> Iterator[Loop]:
         yield loop
     finally:
         loop.stop()
-        thread.join(PATIENCE)
+        thread.join(WAIT_TIMEOUT)
         loop.close()
 
 
@@ -67,7 +67,7 @@ def test_hung_leader_is_replaced_and_then_stands_by(lab: Lab) -> None:
     other = load(str(lab.write_config()), {})
 
     def hang(_exchange: Exchange, _phase: Phase) -> None:
-        awake.wait(PATIENCE)
+        awake.wait(WAIT_TIMEOUT)
 
     ttl = 4 * TTL  # a busy machine must not cost the first one its lead
     with _running(Loop(config, ttl=ttl)) as first:
@@ -80,7 +80,7 @@ def test_hung_leader_is_replaced_and_then_stands_by(lab: Lab) -> None:
             eventually(lambda: second.leads)
             _wait_for_value(lab, value)
             before = len(lab.writes(engine))
-            engine.hook = no_trouble
+            engine.hook = pass_through
             awake.set()
             eventually(lambda: first.leader != "")
             _wait_for_value(lab, lab.rotate("db"))
@@ -103,18 +103,18 @@ def test_nothing_is_issued_after_leadership_is_lost_during_a_read(
     reads: list[str] = []
     taken = threading.Event()
     with closing(Loop(config, ttl=TTL)) as first, closing(Loop(other, ttl=TTL)) as second:
-        assert first.lead()
+        assert first.try_to_lead()
 
         def slow(exchange: Exchange, phase: Phase) -> None:
             if phase == Phase.BEFORE and exchange.path.partition("?")[0].endswith("/tasks"):
                 reads.append(exchange.path)
                 if len(reads) == 2:  # the first one is the cycle's own
-                    eventually(second.lead)
+                    eventually(second.try_to_lead)
                     taken.set()
 
         engine.hook = slow
         step = first.step()
-        assert taken.wait(PATIENCE)  # the read itself is cancelled as soon as the lease is lost
+        assert taken.wait(WAIT_TIMEOUT)  # the read itself is cancelled as soon as the lease is lost
     issued = [o.result for o in step.outcomes if isinstance(o.action, MintGeneration)]
     assert Result.DONE not in issued
     assert len(reads) == 2
@@ -178,26 +178,26 @@ def test_leader_whose_task_was_killed_is_replaced_at_once(lab: Lab) -> None:
     bridges = BridgeService(lab, replicas=2)
     instance = lab.name("bridge")
     with closing(Swarm(DockerSettings(lab.swarm.host))) as swarm:
-        eventually(lambda: holder_of(swarm, instance) is not None)
+        eventually(lambda: read_lease_holder(swarm, instance) is not None)
         bridges.wait_for(2)
-        holder = holder_of(swarm, instance)
+        holder = read_lease_holder(swarm, instance)
         assert holder
         assert holder.container in bridges.containers()
         waiting = _lease_held_by(swarm, lab.name("quiet"), holder)
-        assert not waiting.hold()
+        assert not waiting.take_or_renew_if_due()
         (standby,) = bridges.containers() - {holder.container}
         bridges.kill(standby)  # this must not affect the leader's lease
         eventually(lambda: standby not in bridges.containers())
-        assert not waiting.hold()
+        assert not waiting.take_or_renew_if_due()
         bridges.kill(holder.container)
-        eventually(waiting.hold)
+        eventually(waiting.take_or_renew_if_due)
 
 
-def _lease_held_by(swarm: Swarm, instance: str, holder: Holder) -> Lease:
+def _lease_held_by(swarm: Swarm, instance: str, holder: LeaderLeaseHolder) -> LeaderLease:
     """Make ``holder`` the leader of an otherwise unused instance; return a standby's lease."""
     held = replace(holder, id="as held by it")
-    swarm.create_config(lease_config_name(instance), b"-", {HOLDER: held.write()})
-    return Lease(swarm, instance=instance, ttl=YEAR)
+    swarm.create_config(lease_config_name(instance), b"-", {HOLDER_LABEL: held.write()})
+    return LeaderLease(swarm, instance=instance, ttl=YEAR)
 
 
 def test_two_instances_leave_each_others_secrets_alone(lab: Lab) -> None:
@@ -208,7 +208,7 @@ def test_two_instances_leave_each_others_secrets_alone(lab: Lab) -> None:
     lab.cli("sync", code=3)
     status = lab.status(code=3)["db"]
     assert (status["reason"], status["versions"]) == ("NotOwned", [])
-    lab.without("db")
+    lab.remove_from_config("db")
     lab.secret("key", {"api": {"target": "key"}})
     key = lab.rotate("key")
     lab.cli("sync")
@@ -221,7 +221,7 @@ def test_two_instances_leave_each_others_secrets_alone(lab: Lab) -> None:
 def test_each_rotation_runs_once_despite_a_killed_or_stopped_leader(lab: Lab, how: str) -> None:
     """The processes are isolated as in two containers, and the lease has its real TTL."""
     _scene(lab)
-    bridges = [lab.start(within=ALONE), lab.start(within=ALONE)]
+    bridges = [lab.start(within=OWN_PID_NAMESPACE), lab.start(within=OWN_PID_NAMESPACE)]
     for _ in range(3):
         eventually(lambda: any(b.lines("leads") for b in bridges))
         _wait_for_value(lab, lab.rotate("db"))

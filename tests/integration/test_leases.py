@@ -12,15 +12,15 @@ from functools import partial
 import pytest
 
 from bridge.config import load
-from bridge.model.stored.requests import Until
-from bridge.operate.follow import NotFollowed, follow
+from bridge.model.stored.requests import WaitUntil
+from bridge.operate.follow import RequestTimedOut, wait_for_request
 from bridge.servers.swarm import Swarm
 from tests.integration.windows import closed_window
 from tests.support.inbox import WebInbox
-from tests.support.lab import ALONE, BridgeProcess, Lab
-from tests.support.leases import ASKS, LeasedDatabase
+from tests.support.lab import OWN_PID_NAMESPACE, BridgeProcess, Lab
+from tests.support.leases import ROTATE_ON_PATH, LeasedDatabase
 from tests.support.processes import eventually
-from tests.support.proxy import Cut, Exchange, Phase, Proxy, no_trouble
+from tests.support.proxy import Cut, Exchange, Phase, Proxy, pass_through
 
 Make = Callable[..., LeasedDatabase]
 
@@ -48,7 +48,7 @@ def test_no_login_is_refused_and_the_former_user_is_dropped(
 ) -> None:
     """Rotations are requested in Vault alone; both users exist while the service rolls."""
     leased = make(lease={"grace": "6s"})  # the test must get to see both
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=replicas, pause=pause)
     lab.start()
     leased.settle_on(1)
@@ -141,7 +141,7 @@ def test_a_crash_at_any_call_costs_no_login(
     proxies = lab.through_proxies()
     # A long TTL prevents renewals, which would change the sequence of calls.
     leased = make(default_ttl="10m", provisional_ttl="10s" if len(numbers) < CALLS else "30s")
-    leased.first()
+    leased.issue_first_generation()
     long = len(numbers) == CALLS
     load = leased.load(replicas=2 if long else 1, pause=0.05 if long else 0.25)
     lab.sync()
@@ -155,7 +155,7 @@ def test_a_crash_at_any_call_costs_no_login(
         crashed_at.append(crash.calls[number - 1])
         leased.note_canaries()
         for proxy in proxies:
-            proxy.hook = no_trouble
+            proxy.hook = pass_through
         lab.cli("sync")
         assert leased.newest() == before + 1
         leased.settle_on(before + 1)
@@ -204,7 +204,7 @@ def test_failed_generation_is_revoked_and_the_former_one_stays_valid(lab: Lab, m
 def test_sync_waits_for_vault_to_retry_a_revocation(lab: Lab, make: Make) -> None:
     """If the database fails, Vault retries after 14 to 30 s, and again after 50 s."""
     leased = make(default_ttl="10m")
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     lab.sync()
     leased.database.role("app", default_ttl="10m", failures=2)
@@ -217,7 +217,7 @@ def test_sync_waits_for_vault_to_retry_a_revocation(lab: Lab, make: Make) -> Non
 
 def test_repeated_losses_of_a_lease_only_delay_its_replacement(lab: Lab, make: Make) -> None:
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = lab.start()
     leased.settle_on(1)
@@ -243,7 +243,7 @@ def test_rotation_before_max_ttl_overrides_a_closed_window(lab: Lab, make: Make)
         max_ttl="90s",
         rollout={"timeout": "20s", "windows": [{"allow": closed_window()}]},
     )
-    leased.first()
+    leased.issue_first_generation()
     bridge = lab.start()
     load = leased.load(replicas=2)
     for version in (2, 3):
@@ -260,7 +260,7 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
 ) -> None:
     """Covers `rotate`, `--now` and `--revoke-first`, and rollbacks to retired credentials."""
     leased = make(lease={"grace": "1h"})
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = lab.start()
     name = lab.name("db")
@@ -294,9 +294,9 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
     configuration = load(str(lab.config), {})
     with (
         closing(Swarm(configuration.settings.docker)) as swarm,
-        pytest.raises(NotFollowed, match="the revocation of the former credential"),
+        pytest.raises(RequestTimedOut, match="the revocation of the former credential"),
     ):
-        follow(swarm, configuration.desired, name, 2.0, until=Until.ENDED)
+        wait_for_request(swarm, configuration.desired, name, 2.0, until=WaitUntil.ENDED)
     old = next(lease for lease in lab.status()["db"]["leases"] if lease["version"] == 3)
     assert old["next"] == "its credential expires"
     assert "as planned" in lab.cli("status", name)
@@ -305,8 +305,8 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
 
 def test_unconfigured_secret_is_renewed_until_it_is_forgotten(lab: Lab, make: Make) -> None:
     leased = make(default_ttl="20s")
-    leased.first()
-    lab.without("db")
+    leased.issue_first_generation()
+    lab.remove_from_config("db")
     bridge = lab.start()
     leased.load(replicas=1, pause=1.0)
     credential = leased.credential()
@@ -322,7 +322,7 @@ def test_unconfigured_secret_is_renewed_until_it_is_forgotten(lab: Lab, make: Ma
 def test_without_a_token_role_each_credential_has_its_own_login(lab: Lab, make: Make) -> None:
     """The login's period is renewed along with the lease."""
     leased = make(custody=False, default_ttl="8s", period="8s")
-    leased.first()
+    leased.issue_first_generation()
     bridge = lab.start()
     load = leased.load(replicas=1)
     leased.settle_on(1)
@@ -344,7 +344,7 @@ def test_vault_outage_of_half_a_lease_during_a_rollout_costs_no_login(
 ) -> None:
     lab.notify(f"json://{inbox.address}/hook", events=["held", "recovered", "rotated"])
     leased = make(default_ttl="60s")
-    leased.first()
+    leased.issue_first_generation()
     bridge = lab.start()
     load = leased.load(replicas=1 if how == "sealed" else 2)
     leased.settle_on(1)
@@ -382,7 +382,7 @@ def test_vault_outage_of_half_a_lease_during_a_rollout_costs_no_login(
 def test_postgresql_outage_costs_no_login_outside_the_outage(lab: Lab, make: Make) -> None:
     """Nothing is refused, and the delayed issue and revocation happen afterwards."""
     leased = make(default_ttl="20s")
-    leased.first()
+    leased.issue_first_generation()
     bridge = lab.start()
     load = leased.load(replicas=1)
     leased.settle_on(1)
@@ -407,11 +407,11 @@ def test_leader_killed_while_issuing_leaves_one_generation(lab: Lab, make: Make)
     """Its user expires with the provisional custody, and the other bridge issues another."""
     vault, _ = lab.through_proxies()
     leased = make(default_ttl="10m", provisional_ttl="8s")
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=2)
-    leader = lab.start(within=ALONE)
+    leader = lab.start(within=OWN_PID_NAMESPACE)
     leased.settle_on(1)
-    other = lab.start(within=ALONE)
+    other = lab.start(within=OWN_PID_NAMESPACE)
     other.wait_for("stands_by")
 
     def kill(exchange: Exchange, phase: Phase) -> None:
@@ -422,7 +422,7 @@ def test_leader_killed_while_issuing_leaves_one_generation(lab: Lab, make: Make)
     vault.hook = kill
     leased.ask()
     assert leader.wait() != 0
-    vault.hook = no_trouble
+    vault.hook = pass_through
     assert len(leased.users()) == 2
     other.wait_for("leads")
     leased.settle_on(2)
@@ -440,10 +440,10 @@ def test_two_credentials_of_one_service_that_are_due_together_are_one_roll(
 ) -> None:
     _, engine = lab.through_proxies()
     leased = make()
-    rules = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ASKS}}
+    rules = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ROTATE_ON_PATH}}
     role = {"mount": leased.database.mount, "role": "app"}
     lab.leased("more", {"api": {"target": "more"}}, role, lease=rules)
-    leased.first()
+    leased.issue_first_generation()
     lab.service(
         "api", secrets=[(lab.name("db_v1"), "db"), (lab.name("more_v1"), "more")], replicas=1
     )
@@ -488,7 +488,7 @@ def test_check_reports_settings_that_endanger_leases(lab: Lab, make: Make) -> No
 
 def test_status_reports_why_no_credential_can_be_issued(lab: Lab, make: Make) -> None:
     leased = make(services=())
-    leased.first()
+    leased.issue_first_generation()
     lab.vault.call("DELETE", f"auth/token/roles/{leased.token_role}")
     leased.ask()
     bridge = lab.start()

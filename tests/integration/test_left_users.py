@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 from psycopg.sql import SQL, Identifier
 
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from tests.support.database import Database
 from tests.support.granted import grant
 from tests.support.lab import Lab
@@ -79,7 +79,7 @@ def test_while_vault_cannot_log_in_the_lease_is_the_deadline(lab, database, post
     lab.vault.write(lab.mount, "rotate", why="due")
     for _ in range(2):  # before and after the renewal that shows it
         said = _wait(lab, code=3)
-        latest = max(map(moment, re.findall(r"\d{4}-[\d-]+T[\d:]+Z", said)))
+        latest = max(map(parse_seconds, re.findall(r"\d{4}-[\d-]+T[\d:]+Z", said)))
         assert (latest - time.time()) / 3600 == pytest.approx(168, abs=1)
         eventually(lambda: "is not renewed" in json.dumps(lab.json("plan", code=None)))
 

@@ -17,11 +17,11 @@ from bridge.cli.inventory import reader
 from bridge.errors import VaultError
 from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.stored.requests import Pause
-from bridge.report.policy.rules import reader_parts
+from bridge.report.policy.rules import reader_policies
 from bridge.report.vault_status import pages
 from bridge.sources.kv.source import KvPrefix
 from tests.integration.status_writer import Scene, writes
-from tests.support.builders import BORN, desired_of, wanted
+from tests.support.builders import PATH_CREATED, desired_of, wanted
 from tests.support.proxy import Proxy
 
 RELEASED = Path(__file__).parents[1] / "compatibility/releases/bbce4c0/vault.json"
@@ -31,7 +31,7 @@ RELEASED = Path(__file__).parents[1] / "compatibility/releases/bbce4c0/vault.jso
 def scene(vault, tmp_path, monkeypatch):
     monkeypatch.setattr(reader, "_RETRY_PAUSES", (0,))
     with closing(Proxy(vault.address, tmp_path)) as proxy, closing(Scene(vault, proxy)) as scene:
-        (policy,) = reader_parts(scene.desired, scene.settings).values()
+        (policy,) = reader_policies(scene.desired, scene.settings).values()
         vault.policy(f"{scene.policy}-reader", policy)
         scene.reader_token = vault.make_token(f"{scene.policy}-reader", no_default_policy=True)
         scene.cycle()
@@ -65,7 +65,7 @@ def test_all_instances_are_listed_and_a_stopped_one_looks_well_nowhere(scene):
     assert run(scene).stdout.splitlines()[2].split()[:4] == ["paris", "db", str(scene.path), "v1"]
     assert listed(scene, "--overdue") == (0, {})
 
-    scene.writer.resign("Stopped", "exited")
+    scene.writer.withdraw_heartbeat("Stopped", "exited")
     assert listed(scene) == (4, {"default/db": "Synced", "paris/db": "Absent"})
     assert listed(scene, "--overdue") == (4, {"paris/": "Absent"})
     assert listed(scene, "--instance", "default") == (0, {"default/db": "Synced"})
@@ -107,7 +107,7 @@ def test_an_overdue_secret_counts_even_behind_a_pause(scene):
     scene.cycle()
     assert listed(scene, "--overdue") == (3, {"default/db": "Synced"})
     world = scene.world()
-    scene.cycle(replace(world, swarm=replace(world.swarm, pauses={"db": Pause(BORN)})))
+    scene.cycle(replace(world, swarm=replace(world.swarm, pauses={"db": Pause(PATH_CREATED)})))
     assert listed(scene, "--overdue") == (3, {"default/db": "Held"})
 
 
@@ -147,7 +147,7 @@ def test_the_documents_of_a_release_are_listed_and_a_page_beside_them_is_ignored
 
 
 def test_pages_split_and_merge_and_a_change_rewrites_only_one(scene, monkeypatch):
-    monkeypatch.setattr(pages, "MAX_PAGE", 2400)
+    monkeypatch.setattr(pages, "MAX_PAGE_BYTES", 2400)
     few = scene.desired
     more = (wanted(f"more{number}", path=scene.path) for number in range(6))
     scene.desired = desired_of(secrets=[*few.secrets, *more])

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.lab import Json, Lab
 from tests.support.leases import LeasedDatabase
-from tests.support.processes import PATIENCE, eventually
+from tests.support.processes import WAIT_TIMEOUT, eventually
 
 LARGE = pytest.param(1000, 100, marks=(pytest.mark.acceptance, pytest.mark.alone))
 ROTATED = 7
@@ -33,8 +33,8 @@ def test_one_rotation_among_many(
     """The next poll of its path notices it, and a lease of 30 s is renewed meanwhile."""
     _deploy(lab, paths, services)
     leased = leased_database(services=(), default_ttl="30s", poll={"interval": "2s"})
-    leased.first()
-    lab.sync(3 * PATIENCE)  # a hundred services take their turns
+    leased.issue_first_generation()
+    lab.sync(3 * WAIT_TIMEOUT)  # a hundred services take their turns
     vault, engine = lab.through_proxies()
     lab.settings(vault={**lab.vault_settings(), "address": lab.vault_address})
     process = lab.start()

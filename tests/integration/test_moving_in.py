@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.labels import INSTANCE
 from tests.support.deploy_loop import Deployer
 from tests.support.processes import eventually
@@ -53,7 +53,7 @@ def test_a_stack_that_still_says_file_is_told_the_edit_and_its_removal_keeps_the
 
     lab.cli("adopt")
     lab.sync()
-    assert STACK not in _labels(lab, alias)
+    assert STACK_LABEL not in _labels(lab, alias)
     assert stack.deploy(), stack.failures
     assert INSTANCE not in _labels(lab, alias)
     assert edit in _words(lab, "check")
@@ -76,7 +76,7 @@ def test_a_stack_that_still_says_file_is_told_the_edit_and_its_removal_keeps_the
 
     # An earlier release left the label on what it adopted.
     secret = lab.swarm.secret(alias)
-    spec = secret["Spec"] | {"Labels": _labels(lab, alias) | {STACK: lab.name("shop")}}
+    spec = secret["Spec"] | {"Labels": _labels(lab, alias) | {STACK_LABEL: lab.name("shop")}}
     path = f"/secrets/{secret['ID']}/update?version={secret['Version']['Index']}"
     lab.swarm.call("POST", path, spec)
     lab.sync()

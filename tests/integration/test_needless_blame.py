@@ -44,5 +44,5 @@ def test_an_unchanged_field_costs_no_second_outage(lab):
     lab.sync()
     status = lab.status(code=5)
     assert (status["crt"]["state"], status["key"]["reason"]) == ("Synced", "RollFailed")
-    assert "TriedAlone" not in lab.said()
+    assert "TriedAlone" not in lab.loop_log()
     assert lab.swarm.read(lab.name("api"), "key") == ["1"]

@@ -130,7 +130,7 @@ def test_status_names_a_replaced_task_whose_node_has_not_reconnected(tmp_path, n
     """The quorum is lost, and returns without the task's node."""
     with ExitStack() as cleanup:
         lab = cleanup.enter_context(closing(Lab(tmp_path, nodes.engine("m1"), vault)))
-        cleanup.callback(nodes.mend)
+        cleanup.callback(nodes.restore_all_nodes)
         constraints = ["node.role==manager", "node.hostname!=m1"]
         lab.service("api", replicas=1, placement={"Constraints": constraints})
         lab.secret("pw", {"api": {"target": "pw"}})
@@ -164,5 +164,5 @@ def test_status_names_a_replaced_task_whose_node_has_not_reconnected(tmp_path, n
             assert not status["unused"]
         assert names_task(lab.cli("status"), task["ID"], away)
 
-        nodes.mend()
+        nodes.restore_all_nodes()
         eventually(lambda: (in_vault()["reason"], in_vault()["unused"]) == ("UpToDate", [1]))

@@ -72,7 +72,7 @@ def make_lab(
         return labs[0]
 
     yield make
-    nodes.mend()
+    nodes.restore_all_nodes()
     for lab in labs:
         lab.close()
 
@@ -248,7 +248,7 @@ def test_the_quorum_is_lost_in_the_middle_of_a_roll_and_comes_back(
     assert len(process.lines("swarm_unreachable")) == 1
     assert not process.lines("cycles_resumed")
 
-    nodes.mend()
+    nodes.restore_all_nodes()
     process.wait_for("cycles_resumed")
     _wait_good(lab, process, 2)
     assert _states(_tasks(lab, 2)) == ["running"] * 2

@@ -200,7 +200,7 @@ def test_forget_removes_an_unconfigured_secret(lab: Lab) -> None:
     lab.rotate("other")
     lab.sync()
     assert "in the configuration" in _error(lab, 3, "forget", lab.name("db"))
-    lab.without("db")
+    lab.remove_from_config("db")
     lab.cli("sync", code=None)
     assert lab.status(code=None)["db"]["reason"] == "Unmapped"
     lab.cli("forget", lab.name("db"))

@@ -15,7 +15,7 @@ from tests.support.cluster import VaultCluster
 from tests.support.inbox import HangingInbox, WebInbox
 from tests.support.lab import Lab
 from tests.support.processes import eventually
-from tests.support.proxy import Answer, Cut, Exchange, Phase, Proxy, no_trouble
+from tests.support.proxy import Answer, Cut, Exchange, Phase, Proxy, pass_through
 from tests.support.swarm import Engine
 from tests.support.vault import VaultServer
 
@@ -147,7 +147,7 @@ def test_sync_goes_on_after_the_managers_had_no_leader(lab: Lab) -> None:
     lab.sync()
     assert len(cut) == 3
     assert lab.status()["db"]["state"] == "Synced"
-    assert [line for line in lab.said().splitlines() if "swarm_unreachable" in line]
+    assert [line for line in lab.loop_log().splitlines() if "swarm_unreachable" in line]
 
 
 def _faults(seed: int, rate: float) -> Callable[[Exchange, Phase], None]:
@@ -208,7 +208,7 @@ def test_unreliable_network_to_vault_causes_no_extra_rollout(
             if cycle == cycles // 2:
                 values = {name: lab.rotate(name) for name in wanted}
             loop.step(vault=True)
-        vault.hook = no_trouble
+        vault.hook = pass_through
         _two_intervals(loop, vault, engine)
     for name, service in wanted.items():
         assert lab.swarm.read(lab.name(service), name) == [values[name]]

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bridge.model.configuration.settings import TokenFile, VaultSettings
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.servers.vault import Vault
 from tests.support.lab import Lab
 from tests.support.processes import eventually, free_port
@@ -38,7 +38,7 @@ def _hours_left(lab: Lab, token: str) -> int | None:
     lab.token_file.write_text(token)
     settings = VaultSettings(address=lab.vault.address, auth=TokenFile(str(lab.token_file)))
     with closing(Vault(settings)) as vault:
-        end = vault.credential_end()
+        end = vault.credential_expiry()
     return None if end is None else round((end - time.time()) / HOUR)
 
 
@@ -83,7 +83,7 @@ def test_check_status_and_the_metric_show_a_token_near_its_end(lab: Lab, policy:
     lab.settings(http={"listen": f"127.0.0.1:{port}"})
     lab.start().wait_for("mirrored")
     eventually(lambda: "\nvault_bridge_credential_expires_timestamp_seconds " in _metrics(port))
-    ends = moment(lab.json("status", "--vault")["credential"]["ends"])
+    ends = parse_seconds(lab.json("status", "--vault")["credential"]["ends"])
     assert round((ends - time.time()) / HOUR) == 20
 
     lab.token_file.write_text(lab.vault.make_token(policy, period="1h"))
@@ -123,8 +123,8 @@ def test_a_new_token_in_the_file_is_renewed_without_a_read(lab: Lab, policy: str
     with closing(Vault(settings)) as vault:
         vault.login()
         lab.token_file.write_text(lab.vault.make_token(policy, period="3h"))
-        vault.keep()
-        assert vault.pause == pytest.approx(2 * HOUR, abs=60)
+        vault.renew_token_if_due()
+        assert vault.seconds_until_renewal == pytest.approx(2 * HOUR, abs=60)
 
 
 def test_the_short_token_of_an_agent_raises_no_lasting_alarm(lab: Lab, policy: str) -> None:

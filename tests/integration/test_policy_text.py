@@ -9,11 +9,17 @@ import pytest
 from hypothesis import assume, given, settings
 
 from bridge.config import load
-from bridge.model.reporting.findings import to_grant
+from bridge.model.reporting.findings import missing_rules_suffix
 from bridge.model.vault.policy_rule import Rule
-from bridge.report.policy.hcl import NoPolicy, policy_text
-from bridge.report.policy.rules import commands, policy_hcl, policy_parts, rules_for, writes
-from bridge.report.policy.script import script
+from bridge.report.policy.hcl import InexpressiblePolicy, policy_text
+from bridge.report.policy.rules import (
+    policy_hcl,
+    policy_parts,
+    setup_commands,
+    setup_writes,
+    source_rules,
+)
+from bridge.report.policy.script import setup_script
 from tests.docs.pages import tools
 from tests.support.texts import QUICK, TEXT
 from tests.support.vault import VaultServer
@@ -55,10 +61,12 @@ def test_any_path_is_granted_exactly(vault):
 @pytest.mark.parametrize("path", ["team/*", "team*", "team/+", "+/db", "a+*b", "{{a}}", "a}}"])
 def test_a_path_that_vault_would_widen_is_refused_and_never_advised(tmp_path, path):
     desired, vault = configured(tmp_path, [path])
-    for printed in (policy_hcl, script, writes):
-        with pytest.raises(NoPolicy, match="no policy can grant exactly secret/metadata/"):
+    for printed in (policy_hcl, setup_script, setup_writes):
+        with pytest.raises(
+            InexpressiblePolicy, match="no policy can grant exactly secret/metadata/"
+        ):
             printed(desired, vault)
-    assert "capabilities" not in to_grant(*rules_for(desired.secrets[0].source))
+    assert "capabilities" not in missing_rules_suffix(*source_rules(desired.secrets[0].source))
 
 
 @pytest.mark.parametrize(
@@ -72,13 +80,13 @@ def test_a_path_that_vault_would_widen_is_refused_and_never_advised(tmp_path, pa
     ],
 )
 def test_other_ungrantable_names_are_refused(tmp_path, more):
-    with pytest.raises(NoPolicy):
-        script(*configured(tmp_path, ["db"], **more))
+    with pytest.raises(InexpressiblePolicy):
+        setup_script(*configured(tmp_path, ["db"], **more))
 
 
 def test_the_script_passes_a_role_as_one_word(tmp_path):
     role = "a $(echo b); `echo c` 'd\" ${E"
-    text = script(*configured(tmp_path, custody={"token_role": role}))
+    text = setup_script(*configured(tmp_path, custody={"token_role": role}))
     echoing = 'vault() { [ "$1" != write ] || printf "%s\\n" "$2"; }\n'
     result = subprocess.run(
         ["sh"], input=echoing + text, capture_output=True, text=True, check=True
@@ -96,16 +104,18 @@ def test_the_policy_for_3000_paths_is_written_in_parts(tmp_path):
         > 2**20
         > max(map(len, policy_parts(*configuration).values()))
     )
-    assert commands(*configuration)[1].endswith(
+    assert setup_commands(*configuration)[1].endswith(
         "--part 2 | vault policy write swarm-bridge.part-2 -"
     )
-    (tmp_path / "setup.sh").write_text(script(*configuration))
+    (tmp_path / "setup.sh").write_text(setup_script(*configuration))
     with closing(VaultServer(tmp_path / "vault")) as vault:
         vault.start()
         access = {"VAULT_ADDR": vault.address, "VAULT_TOKEN": vault.token, "PATH": tools(tmp_path)}
         for _ in range(2):
             subprocess.run(["sh", tmp_path / "setup.sh"], env=os.environ | access, check=True)
-        assert not any(write.differing(vault.get(write.path)) for write in writes(*configuration))
+        assert not any(
+            write.differing_fields(vault.get(write.path)) for write in setup_writes(*configuration)
+        )
         token = vault.make_token(*vault.get("auth/approle/role/swarm-bridge")["token_policies"])
         sample = [f"secret/{part}/{p}" for part in ("data", "subkeys") for p in paths[99::100]]
         assert granted(vault, token, *sample) == [["read"]] * len(sample)

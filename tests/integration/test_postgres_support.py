@@ -33,20 +33,20 @@ def test_can_login_returns_the_failure_code(postgres: Postgres, database: Databa
         ),
     ):
         postgres.execute(statement)
-    assert postgres.can_login(one, "right") == ""
-    assert postgres.can_login(one, "wrong") == "28P01"
-    assert postgres.can_login(f"{one}-not", "right") == "28P01"
-    assert postgres.can_login(other, "right") == "28000"
-    assert postgres.can_login(one, "right", database.name) == "42501"
-    assert postgres.can_login(one, "right", "no-such-database") == "3D000"
+    assert postgres.login_error(one, "right") == ""
+    assert postgres.login_error(one, "wrong") == "28P01"
+    assert postgres.login_error(f"{one}-not", "right") == "28P01"
+    assert postgres.login_error(other, "right") == "28000"
+    assert postgres.login_error(one, "right", database.name) == "42501"
+    assert postgres.login_error(one, "right", "no-such-database") == "3D000"
     postgres.execute(SQL("alter role {} connection limit 0").format(Identifier(one)))
-    assert postgres.can_login(one, "right") == "53300"
+    assert postgres.login_error(one, "right") == "53300"
     postgres.execute(SQL("alter role {} valid until '2000-01-01'").format(Identifier(one)))
-    assert postgres.can_login(one, "right") == "28P01"
+    assert postgres.login_error(one, "right") == "28P01"
     postgres.stop()
-    assert postgres.can_login(one, "right") == "unreachable"
+    assert postgres.login_error(one, "right") == "unreachable"
     postgres.start()
-    assert postgres.can_login(one, "right") == "28P01"
+    assert postgres.login_error(one, "right") == "28P01"
 
 
 @pytest.mark.usefixtures("private")
@@ -102,11 +102,11 @@ def test_users_come_and_go_with_their_leases(postgres: Postgres, database: Datab
     names = {one["username"], other["username"]}
     assert database.users() == names
     assert set(database.leases("app")) == {one["lease_id"], other["lease_id"]}
-    assert postgres.can_login(one["username"], one["password"]) == ""
+    assert postgres.login_error(one["username"], one["password"]) == ""
     database.revoke(one["lease_id"])
     assert database.users() == {other["username"]}
     assert database.leases("app") == [other["lease_id"]]
-    assert postgres.can_login(one["username"], one["password"]) == "28P01"
+    assert postgres.login_error(one["username"], one["password"]) == "28P01"
     database.revoke(other["lease_id"])
     assert (database.users(), database.leases("app")) == (set(), [])
 
@@ -136,9 +136,9 @@ def test_a_static_role_has_a_user_of_its_own(postgres: Postgres, database: Datab
     assert database.users() == {user}
     read = database.vault.get(f"{database.mount}/static-creds/one")
     assert read["username"] == user
-    assert postgres.can_login(user, read["password"]) == ""
+    assert postgres.login_error(user, read["password"]) == ""
     database.vault.put(f"{database.mount}/rotate-role/one")
-    assert postgres.can_login(user, read["password"]) == "28P01"
+    assert postgres.login_error(user, read["password"]) == "28P01"
 
 
 def test_closing_a_database_removes_its_users_and_leases(lab: Lab, postgres: Postgres) -> None:
@@ -149,7 +149,7 @@ def test_closing_a_database_removes_its_users_and_leases(lab: Lab, postgres: Pos
     with pytest.raises(requests.HTTPError):
         other.revoke(stuck["lease_id"])
     postgres.stop()
-    assert postgres.can_login(kept["username"], kept["password"]) == "unreachable"
+    assert postgres.login_error(kept["username"], kept["password"]) == "unreachable"
     other.close()
     assert other.leases("app") == []
     left = "select rolname from pg_roles where strpos(rolname, %s) > 0"

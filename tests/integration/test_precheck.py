@@ -22,7 +22,7 @@ Make = Callable[..., LeasedDatabase]
 def test_a_broken_creation_statement_rolls_no_service(lab: Lab, leased_database: Make) -> None:
     """PostgreSQL either accepts the statement and refuses the login, or refuses the statement."""
     leased = leased_database(precheck=True)
-    leased.first()
+    leased.issue_first_generation()
     lab.service("api", secrets=[(lab.name("db_v1"), "db")])
     lab.sync()
     user, _ = leased.credential()

@@ -75,7 +75,7 @@ def test_alerts_and_panels_follow_a_rotation_under_scrape_load(
     lab.vault.put(f"auth/{leased.mount}/role/bridge", secret_id_ttl="720h")
     leased.renew_secret_id()
     lab.rotate("pw")
-    leased.first()
+    leased.issue_first_generation()
     lab.service("web", command=POISON, secrets=[(lab.name("pw_v1"), "pw")])
     lab.service("api", secrets=[(lab.name("db_v1"), "db")])
     lab.start()
@@ -89,7 +89,7 @@ def test_alerts_and_panels_follow_a_rotation_under_scrape_load(
     with _slow_clients(scrapes.port, 50), _Scraping(scrapes) as scraping:
         lab.rotate("pw")
         leased.ask()
-        prometheus.wait_until_over("VaultBridgeRollFailed")
+        prometheus.wait_until_resolved("VaultBridgeRollFailed")
         running = f'vault_bridge_secret_running_version{{secret="{lab.name("pw")}"}} == 3'
         eventually(lambda: bool(prometheus.query(running)))
         eventually(lambda: scraping.count >= least)

@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from bridge.decide.versions.prune import Pruning
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
@@ -25,7 +25,7 @@ def _in_specs(swarm: SwarmView) -> frozenset[str]:
     return frozenset[str]().union(*(service.secret_ids for service in swarm.services))
 
 
-def _prune(target: Target, swarm: SwarmView, retain: Retain, _now: float) -> Pruning:
+def _prune(target: SecretTarget, swarm: SwarmView, retain: Retain, _now: float) -> Pruning:
     """Prune as scripts do: every old version that no service's spec names."""
     old = target.mirrors[retain.versions :]
     name = target.secret.name
@@ -48,7 +48,7 @@ def _prune(target: Target, swarm: SwarmView, retain: Retain, _now: float) -> Pru
 @contextmanager
 def _unprotected() -> Iterator[None]:
     with (
-        patch("bridge.decide.rollout.upkeep.prune", _prune),
+        patch("bridge.decide.rollout.upkeep.plan_pruning", _prune),
         patch.object(SwarmView, "needed_ids", property(_in_specs)),
     ):
         yield

@@ -12,7 +12,7 @@ from hypothesis import Phase, given, seed, settings
 
 from bridge.model.swarm.service import Reference
 from tests.support.lab import Lab
-from tests.support.references import CASES, Case, judge
+from tests.support.references import CASES, Case, assert_changed_as_configured
 
 pytestmark = pytest.mark.delivery
 
@@ -238,7 +238,9 @@ def test_engine_accepts_the_references_that_the_fakes_accept(lab: Lab) -> None:
         service = lab.name(f"s{number}")
         container = lab.swarm.service(service)["Spec"]["TaskTemplate"]["ContainerSpec"]
         after = [Reference.read(ref) for ref in container.get("Secrets") or ()]
-        judge(case, tuple(_logical(lab, ref) for ref in after), held=service in held)
+        assert_changed_as_configured(
+            case, tuple(_logical(lab, ref) for ref in after), held=service in held
+        )
 
 
 def _sample(count: int) -> list[Case]:

@@ -63,7 +63,7 @@ def test_labels_give_the_same_names_as_the_configuration(lab: Lab) -> None:
 
 def test_a_stack_takes_secrets_of_two_instances(lab: Lab) -> None:
     mirror(lab, "db")
-    lab.without("db")
+    lab.remove_from_config("db")
     lab.settings(instance=lab.name("other"))
     mirror(lab, "key")
     secrets = {key: {"external": True, "name": lab.name(f"{key}_v9")} for key in ("db", "key", "x")}

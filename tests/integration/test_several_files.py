@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from tests.support.processes import eventually
-from tests.support.proxy import Cut, Phase, no_trouble
+from tests.support.proxy import Cut, Phase, pass_through
 from tests.support.swarm import SLEEP
 
 FILES = {"user": {"field": "user"}, "password": {"template": "{{ password }}"}}
@@ -49,7 +49,7 @@ def assert_no_task_had_two_versions(lab):
     ), ours
 
 
-def test_files_move_fail_and_are_pruned_together(lab):
+def test_files_of_a_secret_roll_fail_and_are_pruned_together(lab):
     _, engine = lab.through_proxies()
     lab.service("api", replicas=1, command=PICKY)
     lab.service("all", replicas=1)
@@ -108,7 +108,7 @@ def test_a_crash_between_two_creations_leaves_nothing_behind(lab, request, kind)
     engine.hook = kill
     started.append(lab.start("sync"))
     assert started[0].wait() == -9
-    engine.hook = no_trouble
+    engine.hook = pass_through
     assert names(lab) == {"db_password_v1"}
     stray = lab.swarm.secret(lab.name("db_password_v1"))["ID"]
 

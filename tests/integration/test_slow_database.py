@@ -48,7 +48,7 @@ def test_slow_database_yields_one_credential_while_other_work_continues(
 def test_a_write_that_times_out_names_the_key(lab, database, leased_database):
     slow_role(lab, database, 3)
     leased_database(services=())
-    lab.without("db")
+    lab.remove_from_config("db")
     lab.settings(vault=lab.vault_settings() | {"write_timeout": "1s"})
     with lab.loop() as loop:
         (outcome,) = (o for o in loop.step(vault=True).outcomes if o.message)

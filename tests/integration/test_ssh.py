@@ -124,7 +124,7 @@ def test_unanswered_call_times_out(
     call: Callable[[Swarm], object],
 ) -> None:
     """The call's own deadline applies, long before ssh's keepalive would."""
-    monkeypatch.setattr(ssh, "ALIVE", 600)
+    monkeypatch.setattr(ssh, "KEEPALIVE_INTERVAL", 600)
     swarm = connect()
     swarm.services()
     ssh_server.hang()
@@ -136,7 +136,7 @@ def test_unanswered_call_times_out(
 def test_event_stream_of_a_hung_host_times_out(
     connect: Connect, ssh_server: SshServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ssh, "ALIVE", 1)
+    monkeypatch.setattr(ssh, "KEEPALIVE_INTERVAL", 1)
     stream = connect().events()
     assert next(stream) == {}
     ssh_server.hang()
@@ -146,7 +146,7 @@ def test_event_stream_of_a_hung_host_times_out(
 
 def test_silent_event_stream_times_out(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
     """The host answers keepalives, but its engine has gone silent."""
-    monkeypatch.setattr(connection, "SILENCE", 0.5)
+    monkeypatch.setattr(connection, "EVENT_STREAM_IDLE_TIMEOUT", 0.5)
     stream = connect().events()
     assert next(stream) == {}
     with pytest.raises(SwarmUnreachable, match="no answer in time"):
@@ -157,7 +157,7 @@ def test_silent_event_stream_times_out(connect: Connect, monkeypatch: pytest.Mon
 def test_host_that_accepts_and_stays_silent_times_out(
     connect: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ssh, "CONNECT", 1)
+    monkeypatch.setattr(ssh, "CONNECT_TIMEOUT", 1)
     monkeypatch.setattr(connection, "TIMEOUT", 600.0)  # so that only the connect timeout applies
     with socket.create_server(("127.0.0.1", 0)) as silent:
         swarm = connect(f"ssh://127.0.0.1:{silent.getsockname()[1]}")

@@ -17,7 +17,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from bridge.model.versions.labels import ASIDE, GOOD
+from bridge.model.versions.labels import GOOD, QUARANTINE
 from bridge.sidecar.launcher import Launcher
 from tests.support.certificates import Authority
 from tests.support.database import Database
@@ -197,7 +197,7 @@ def _assert_own_credential_rotates(lab: Lab, bridges: BridgeStack) -> None:
     """
     (first,) = bridges.accessors()
     _new_credential(lab, bridges, good=False)
-    eventually(lambda: _is_marked(lab, "vault_secret_id_v1", ASIDE))
+    eventually(lambda: _is_marked(lab, "vault_secret_id_v1", QUARANTINE))
     eventually(lambda: _own_credential(lab, bridges) == "vault_secret_id")
     bridges.wait_healthy()
     assert bridges.secret("vault_secret_id")["reason"] == "RollFailed"
@@ -460,7 +460,7 @@ def test_the_leaders_node_is_drained_in_the_middle_of_a_roll(
         swarm.update_node(drained, Availability="drain")
         eventually(lambda: _is_marked(lab, "db_v2", GOOD))
         assert _read(lab) == [value] * 4
-        assert not _is_marked(lab, "db_v2", ASIDE)
+        assert not _is_marked(lab, "db_v2", QUARANTINE)
         assert bridges.status()["leader"]["host"].partition("/")[0] != drained
         updates = _updates(swarm, lab.name("api"), began)
         rollback = ["updating", "rollback_started", "rollback_completed"]

@@ -10,10 +10,10 @@ from hashlib import sha256
 
 import pytest
 
-from tests.support.lab import ALONE, BridgeProcess, Lab
+from tests.support.lab import OWN_PID_NAMESPACE, BridgeProcess, Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import eventually
-from tests.support.proxy import Cut, Exchange, Phase, no_trouble
+from tests.support.proxy import Cut, Exchange, Phase, pass_through
 from tests.support.swarm import Json
 
 Make = Callable[..., LeasedDatabase]
@@ -39,7 +39,7 @@ def test_roles_take_turns_and_no_login_is_refused(
     lab: Lab, make: Make, rotations: int, replicas: int
 ) -> None:
     leased = make(lease={"grace": "4s"})  # the test must get to see both
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=replicas)
     lab.start()
     leased.settle_on(1)
@@ -68,7 +68,7 @@ def test_a_crash_around_a_rotation_costs_no_login(lab: Lab, make: Make, mode: st
     """The crash is at the first `rotate-role`, for the idle role, and then at the second."""
     vault, _ = lab.through_proxies()
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     short = mode == "after"
     load = leased.load(replicas=1 if short else 2, pause=0.25 if short else 0.05)
     lab.sync()
@@ -93,7 +93,7 @@ def test_a_crash_around_a_rotation_costs_no_login(lab: Lab, make: Make, mode: st
         vault.hook = crash
         process.append(lab.start("sync"))
         assert process[-1].wait() == (0 if mode == "lost" else -9)
-        vault.hook = no_trouble
+        vault.hook = pass_through
         lab.cli("sync")
         leased.settle_on(leased.newest())
     assert leased.newest() == 3
@@ -105,7 +105,7 @@ def test_a_crash_around_a_rotation_costs_no_login(lab: Lab, make: Make, mode: st
 def test_postgresql_outage_during_a_rotation_costs_no_login(lab: Lab, make: Make) -> None:
     """Vault answers with a 500 and rotates some seconds later by itself."""
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=2)
     bridge = lab.start()
     leased.settle_on(1)
@@ -130,11 +130,11 @@ def test_postgresql_outage_during_a_rotation_costs_no_login(lab: Lab, make: Make
 def test_suspended_leader_rotates_nothing_when_it_resumes(lab: Lab, make: Make) -> None:
     vault, _ = lab.through_proxies()
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=2)
-    first = lab.start(within=ALONE)
+    first = lab.start(within=OWN_PID_NAMESPACE)
     leased.settle_on(1)
-    second = lab.start(within=ALONE)
+    second = lab.start(within=OWN_PID_NAMESPACE)
     second.wait_for("stands_by")
     stopped: list[str] = []
 
@@ -147,7 +147,7 @@ def test_suspended_leader_rotates_nothing_when_it_resumes(lab: Lab, make: Make) 
     leased.ask()
     vault.hook = stop
     second.wait_for("leads")
-    vault.hook = no_trouble
+    vault.hook = pass_through
     leased.settle_on(2)
     before = len([e for e in vault.exchanges if "rotate-role" in e.path])
     first.signal(signal.SIGCONT)
@@ -163,7 +163,7 @@ def test_a_role_that_vault_rotates_by_itself_is_rolled_at_once_with_an_alarm(
     lab: Lab, make: Make
 ) -> None:
     leased = make()
-    leased.first()
+    leased.issue_first_generation()
     leased.load(replicas=1, pause=1.0)
     bridge = lab.start()
     leased.settle_on(1)
@@ -179,7 +179,7 @@ def test_a_role_that_vault_rotates_by_itself_is_rolled_at_once_with_an_alarm(
 def test_after_a_rollback_the_role_that_was_left_is_rotated(lab: Lab, make: Make) -> None:
     """That role belongs to the newest generation, which is still valid."""
     leased, name = make(), lab.name("db")
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=1, pause=0.25)
     lab.sync()
     lab.settings(rollout={"bake": "1h", "timeout": "2h"})  # so the first password stays valid

@@ -42,7 +42,7 @@ def test_the_deadline_is_vaults_and_one_schedule_for_both_is_an_error(
 @pytest.mark.acceptance
 def test_services_leave_each_role_before_vault_rotates_it(lab, database, leased_database):
     leased = leased_database(static=("a", "b"), rollout={"timeout": "20s"})
-    leased.first()
+    leased.issue_first_generation()
     load = leased.load(replicas=1, pause=0.25)
     lab.sync()
     eventually(lambda: time.time() % 60 < 20, 70)

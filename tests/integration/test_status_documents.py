@@ -16,12 +16,12 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.versions.documents import PathList
-from bridge.publish.vault_status import VaultStatus
+from bridge.publish.vault_status import VaultStatusSink
 from bridge.sources.kv.source import KvPrefix
 from tests.integration.status_writer import DOCUMENT, scene, writes
-from tests.support.builders import BORN, NOW, desired_of, plan_of, wanted, world_of
+from tests.support.builders import NOW, PATH_CREATED, desired_of, plan_of, wanted, world_of
 from tests.support.processes import eventually
-from tests.support.proxy import Cut, Phase, no_trouble
+from tests.support.proxy import Cut, Phase, pass_through
 
 __all__ = ["scene"]  # fixtures
 
@@ -73,26 +73,26 @@ def test_a_write_whose_answer_is_lost_is_looked_up(scene):
     scene.proxy.hook = lose
     scene.cycle(scene.world(tasks=[]))
     assert scene.read()["state"] != "Synced"
-    scene.proxy.hook = no_trouble
+    scene.proxy.hook = pass_through
     scene.cycle(after=15)
     assert scene.code() == 0
 
 
 def test_a_clean_stop_replaces_the_error_of_the_last_cycle(scene):
-    scene.writer.resign("Failing", "is the engine running?")
-    scene.writer.resign("Failing", "no cycle has finished")
+    scene.writer.withdraw_heartbeat("Failing", "is the engine running?")
+    scene.writer.withdraw_heartbeat("Failing", "no cycle has finished")
     assert scene.read("bridge-status/default/bridge")["message"] == "is the engine running?"
-    scene.writer.resign("Stopped", "exited")
+    scene.writer.withdraw_heartbeat("Stopped", "exited")
     assert scene.read("bridge-status/default/bridge")["state"] == "Stopped"
 
 
 def test_a_former_leader_does_not_stop_the_heartbeat_of_its_successor(scene):
     successor = scene.new_writer()
     scene.cycle(writer=successor)
-    scene.writer.resign("Stopped", "late")
+    scene.writer.withdraw_heartbeat("Stopped", "late")
     assert scene.code() == 0
     scene.cycle(scene.world(tasks=[]), writer=successor)
-    successor.resign("Stopped", "exited")
+    successor.withdraw_heartbeat("Stopped", "exited")
     assert scene.code() == 4
     scene.cycle()  # its cache of the documents is outdated
     assert scene.code() == 0
@@ -161,7 +161,7 @@ def test_other_instances_count_until_they_are_retired(scene):
     )
     scene.desired = replace(scene.desired, instance="paris", secrets=(), trees=(tree,))
     scene.grant()
-    assert "db" in scene.vault.lists.below(tree.place).paths  # despite `allowed_parameters`
+    assert "db" in scene.vault.lists.list_paths(tree.place).paths  # despite `allowed_parameters`
     scene.cycle(world_of({tree.place: PathList(())}), writer=scene.new_writer())
     assert (scene.code(), scene.code("default")) == (4, 0)  # its tree has yet to list the path
     scene.delete("bridge-status/paris/bridge")
@@ -190,7 +190,7 @@ def test_after_a_trigger_only_a_later_heartbeat_counts_and_no_secret_is_taken_fo
     assert code() == 4
     assert scene.read("wake") == {"paths": [f"{scene.mount}/db"]}
     world = scene.world()
-    scene.cycle(replace(world, vault=replace(world.vault, triggered=BORN)))
+    scene.cycle(replace(world, vault=replace(world.vault, triggered=PATH_CREATED)))
     assert code() == 4  # it answers an earlier write
     triggered_at = scene.server.get(f"{scene.mount}/metadata/wake")["updated_time"]
     scene.cycle(replace(world, vault=replace(world.vault, triggered=triggered_at)))
@@ -207,11 +207,11 @@ def test_the_clock_of_the_reader_does_not_matter(scene, monkeypatch):
 
 
 def test_the_heartbeat_lives_only_while_cycles_succeed(scene):
-    scene.writer.resign("Stopped", "exited")
+    scene.writer.withdraw_heartbeat("Stopped", "exited")
     world = scene.world()
     good = CycleReport(at=NOW, took=0, world=world, plan=plan_of(scene.desired, world))
     failed = CycleReport(at=NOW, took=0, trouble="no answer from the engine")
-    with closing(VaultStatus(lambda: scene.vault, scene.log)) as sink:
+    with closing(VaultStatusSink(lambda: scene.vault, scene.log)) as sink:
         sink.configure(scene.configuration())
         for report in (good, failed, good, replace(good, took=31), good):
             sink.publish(report)

@@ -18,7 +18,7 @@ from tests.integration.vault_status import (
     wait,
 )
 from tests.support.lab import Lab
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 from tests.support.processes import eventually
 from tests.support.swarm import SLEEP
 
@@ -159,12 +159,12 @@ def test_a_database_credential_is_rotated_from_vault(lab, leased_database, stati
     lab.start()
     leased.settle_on(1)
     former = leased.credential()
-    follow_page(lab, "Rotate a database credential now", {"rotate/shop": ASKS})
+    follow_page(lab, "Rotate a database credential now", {"rotate/shop": ROTATE_ON_PATH})
     assert not leased.can_login(former)
     assert leased.can_login(leased.credential())
     leased.note_canaries()
     assert stored(lab, "db")["running_version"] == 2
-    wait(lab, path=ASKS)
+    wait(lab, path=ROTATE_ON_PATH)
     role = f"{leased.database.mount}/{'static-creds/a' if static else 'creds/app'}"
     for flags, code in (((), 2), (("--version", "2"), 0), (("--version", "1"), 3)):
         arguments = ("wait", role, "--status", f"{lab.mount}/bridge-status", *flags)

@@ -12,7 +12,7 @@ from tests.docs.pages import bash, tools
 from tests.integration.pki_engine import FILES, new_issuer, pki_section, served_certificate
 from tests.integration.pki_engine import pki as pki  # noqa: PLC0414 - a fixture
 from tests.support.granted import grant
-from tests.support.leases import ASKS, LeasedDatabase
+from tests.support.leases import ROTATE_ON_PATH, LeasedDatabase
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery
@@ -89,8 +89,8 @@ def test_a_leaked_user_that_owns_a_table(lab, postgres, database):
             f'CREATE TABLE loot (); ALTER TABLE loot OWNER TO "{user}"', database=database.name
         )
 
-        as_user(lab, f"vault kv put -field=version {lab.mount}/{ASKS} why=leaked")
-        output = wait(lab, ASKS, "--version 2", code=3)
+        as_user(lab, f"vault kv put -field=version {lab.mount}/{ROTATE_ON_PATH} why=leaked")
+        output = wait(lab, ROTATE_ON_PATH, "--version 2", code=3)
         assert leased.can_login(leaked)
         assert "Do not revoke" not in output
         (step,) = re.findall(r"^To do: (.*(?:\n  .*)*)", output, re.MULTILINE)
@@ -100,7 +100,7 @@ def test_a_leaked_user_that_owns_a_table(lab, postgres, database):
         as_user(lab, vault_command(step))
         assert not leased.can_login(leaked)
         eventually(lambda: "ended" in leased.labels().get(1, {"ended": ""}))
-        assert "v1, is no longer needed" in wait(lab, ASKS, "--version 2")
+        assert "v1, is no longer needed" in wait(lab, ROTATE_ON_PATH, "--version 2")
 
 
 def with_status_rights(lab):

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 import pytest
 
 from bridge.config import load
-from bridge.leader.lease import holder_of
+from bridge.leader.lease import read_lease_holder
 from bridge.loop.controller import Loop
 from bridge.model.configuration.settings import DockerSettings
 from bridge.servers.swarm import Swarm
@@ -48,7 +48,7 @@ def _is_lease_held(lab: Lab) -> bool:
     """Return whether any bridge holds the leader's lease."""
     swarm = Swarm(DockerSettings(lab.swarm.host))
     try:
-        return holder_of(swarm, lab.name("bridge")) is not None
+        return read_lease_holder(swarm, lab.name("bridge")) is not None
     finally:
         swarm.close()
 
@@ -200,5 +200,5 @@ def test_read_is_cancelled_when_the_lease_is_lost(lab: Lab, open_again: threadin
     with _running(loop):
         eventually(lambda: len(requests) > 5)
         engine.hook = refuse
-        eventually(lambda: "cycle_cancelled" in lab.said())
+        eventually(lambda: "cycle_cancelled" in lab.loop_log())
         assert len(requests) < PATHS / 2

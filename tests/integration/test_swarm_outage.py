@@ -8,12 +8,12 @@ from contextlib import ExitStack
 
 import pytest
 
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from tests.support.database import Database
 from tests.support.lab import Lab
-from tests.support.leases import ASKS, LeasedDatabase
+from tests.support.leases import ROTATE_ON_PATH, LeasedDatabase
 from tests.support.processes import eventually
-from tests.support.proxy import Cut, Phase, no_trouble
+from tests.support.proxy import Cut, Phase, pass_through
 from tests.support.scrapes import Scrapes
 
 pytestmark = pytest.mark.delivery
@@ -65,19 +65,23 @@ def assert_deadline_is_shown(lab, scrapes, inbox, issued):
     assert "Nothing needs attention" not in page
     assert scrapes.get("/livez")[0] == 200
     assert scrapes.get("/readyz")[0] == 503
-    assert moment(scrapes.json("/status.json")["deadline"]) == pytest.approx(issued + 3600, abs=3)
+    assert parse_seconds(scrapes.json("/status.json")["deadline"]) == pytest.approx(
+        issued + 3600, abs=3
+    )
     eventually(lambda: any("Deadline: " in message["message"] for message in inbox.got))
     eventually(lambda: heartbeat(lab)["deadline"], 240)
     assert heartbeat(lab)["state"] == "Failing"
-    assert moment(heartbeat(lab)["deadline"]) == pytest.approx(issued + 3600, abs=3)
-    wait = ("wait", f"{lab.mount}/{ASKS}", "-c", "/nonexistent", "--timeout", "3s")
+    assert parse_seconds(heartbeat(lab)["deadline"]) == pytest.approx(issued + 3600, abs=3)
+    wait = ("wait", f"{lab.mount}/{ROTATE_ON_PATH}", "-c", "/nonexistent", "--timeout", "3s")
     result = lab.run(*wait, code=4, VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token)
     assert "Deadline" in result.stdout + result.stderr
     assert not [c for c in lab.canaries if c in "".join(scrapes.heard) + str(inbox.got)]
 
 
 def issued_at(db):
-    return moment(db.lab.vault.put("sys/leases/lookup", lease_id=db.lease(1))["data"]["issue_time"])
+    return parse_seconds(
+        db.lab.vault.put("sys/leases/lookup", lease_id=db.lease(1))["data"]["issue_time"]
+    )
 
 
 def cut(_exchange, _phase):
@@ -114,7 +118,7 @@ def test_leases_outlive_a_hanging_engine_and_a_reload(lab, leased_database, inbo
     assert db.can_login(credential)
     assert db.users() == {credential[0]}
 
-    engine.hook = no_trouble
+    engine.hook = pass_through
     db.settle_on(2)
     eventually(lambda: heartbeat(lab)["state"] == "Running")
     assert heartbeat(lab)["deadline"] is None
@@ -170,7 +174,7 @@ def test_a_standby_keeps_logins_working_without_a_quorum(tmp_path, nodes, vault,
         standby, scrapes = start(lab)
         scrapes.wait_for("/readyz", 200, "stands by")
 
-        cleanup.callback(nodes.mend)
+        cleanup.callback(nodes.restore_all_nodes)
         nodes.kill("m2")
         nodes.kill("m3")
         leader.kill()
@@ -179,7 +183,7 @@ def test_a_standby_keeps_logins_working_without_a_quorum(tmp_path, nodes, vault,
         load.wait_for(len(load.logins()) + 5)
         assert not load.refusals()
 
-        nodes.mend()
+        nodes.restore_all_nodes()
         standby.wait_for("leads", 180)
         scrapes.wait_for("/readyz", 200, "leads")
         assert not load.refusals()
@@ -205,6 +209,6 @@ def test_credential_that_was_stored_just_before_the_outage_is_renewed(lab, lease
     outlast_a_ttl(bridge)
     outlast_a_ttl(bridge)  # two leases share the count
     assert len(db.users()) == 2
-    engine.hook = no_trouble
+    engine.hook = pass_through
     db.settle_on(2)
     assert db.can_login(db.credential())

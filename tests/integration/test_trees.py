@@ -55,7 +55,7 @@ def test_a_pagination_limit_hides_no_name(vault: VaultServer, tmp_path: Path, li
     (tmp_path / "token").write_text(vault.make_token(mount))
     settings = VaultSettings(address=vault.address, auth=TokenFile(str(tmp_path / "token")))
     with closing(Vault(settings)) as client:
-        assert client.lists.below(KvPrefix("", mount, "apps")).paths == paths
+        assert client.lists.list_paths(KvPrefix("", mount, "apps")).paths == paths
         # `wait` finds the instances in this way, and must overlook none.
         documents = Documents(client.session, mount)
         assert documents.names("apps/c/") == ["w", "x", "y", "z"]
@@ -83,18 +83,18 @@ def test_all_folders_are_listed_by_one_request_or_one_by_one(
         client = Vault(
             VaultSettings(address=vault.address, auth=TokenFile(str(tmp_path / "token")))
         )
-        listings.append(client.lists.below(apps))
+        listings.append(client.lists.list_paths(apps))
         for prefix, reason in (
             (KvPrefix("", mount, "nowhere"), Reason.PERMISSION_DENIED),
             (KvPrefix("", mount, "apps/none"), Reason.PATH_MISSING),
         ):
             with pytest.raises(VaultRefused) as refused:
-                client.lists.below(prefix)
+                client.lists.list_paths(prefix)
             assert refused.value.reason == reason
         client.close()
     (tmp_path / "token").write_text(vault.token)
     root = Vault(VaultSettings(address=vault.address, auth=TokenFile(str(tmp_path / "token"))))
-    whole = root.lists.below(KvPrefix("", mount, ""))
+    whole = root.lists.list_paths(KvPrefix("", mount, ""))
     root.close()
     vault.unmount(mount)
     assert listings == [PathList(paths, (), 4), PathList(("a", "d/e"), ("b/",), 3)]

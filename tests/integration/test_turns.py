@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.labels import GOOD
 from tests.support.lab import Lab
 from tests.support.processes import eventually
@@ -45,5 +45,5 @@ def test_the_bake_overlaps_the_monitor(lab: Lab) -> None:
     lab.start().wait_for("good", docker_secret=lab.name("db_v1"))
     update = lab.swarm.service(lab.name("api"))["UpdateStatus"]
     good = lab.swarm.secret(lab.name("db_v1"))["Spec"]["Labels"][GOOD]
-    waited = moment(good) - moment(update["CompletedAt"])
+    waited = parse_seconds(good) - parse_seconds(update["CompletedAt"])
     assert -1 < waited < 11, "the label has whole seconds, and a second bake would take 12"

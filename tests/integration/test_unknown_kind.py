@@ -108,7 +108,7 @@ def test_an_unconfirmed_version_is_not_named_for_revocation(lab):
 
 def test_rotate_gives_the_line_with_kind(lab, leased_database):
     leased = leased_database(rollout=ROLLOUT)
-    leased.first()
+    leased.issue_first_generation()
     secrets = [(lab.name("db_v1"), "db")]
     lab.service("api", replicas=1, command=["sh", "-c", WORKER], secrets=secrets)
     policy = {"Condition": "any", "Delay": 10**9}

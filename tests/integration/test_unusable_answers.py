@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from bridge.config import load
-from bridge.errors import LeaseLeft, VaultRefused
+from bridge.errors import LeaseNotRevoked, VaultRefused
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole
 from tests.support.granted import grant
@@ -18,8 +18,8 @@ from tests.support.granted import grant
     [
         ({"data": None}, 0, VaultRefused),
         ({"lease_duration": "long"}, 0, VaultRefused),
-        ({"data": None}, 9, LeaseLeft),
-        ({"lease_id": "elsewhere/creds/app/1"}, 9, LeaseLeft),
+        ({"data": None}, 9, LeaseNotRevoked),
+        ({"lease_id": "elsewhere/creds/app/1"}, 9, LeaseNotRevoked),
     ],
 )
 def test_a_damaged_answer(lab, database, monkeypatch, damage, failures, error):
@@ -37,4 +37,4 @@ def test_a_damaged_answer(lab, database, monkeypatch, damage, failures, error):
         with pytest.raises(VaultRefused) as raised:
             vault.leases.issue(DatabaseRole("", database.mount, "app"), {})
     assert raised.type is error
-    assert bool(database.users()) == (error is LeaseLeft)
+    assert bool(database.users()) == (error is LeaseNotRevoked)

@@ -67,7 +67,7 @@ def test_a_repeated_custody_token_is_refused_and_not_revoked(
     create, cache = Leases._custody_token, {}  # noqa: SLF001
     monkeypatch.setattr(Leases, "_custody_token", lambda *a: cache.setdefault("", create(*a)))
     leased = leased_database(services=())
-    leased.first()
+    leased.issue_first_generation()
     leased.ask()
     assert "nothing was rotated" in failure(lab)
     database.role("app", broken=True)
@@ -81,7 +81,7 @@ def test_a_custody_that_gets_no_more_than_its_first_ttl_is_permanent(lab, leased
     leased = leased_database(services=(), provisional_ttl="10m")
     lab.vault.put(f"auth/token/roles/{leased.token_role}", **{limit: "10m"})
     assert [condition.state for condition in lab.sync(30).conditions] == ["Synced"]
-    assert lab.said().count("custody_permanent") <= 1
+    assert lab.loop_log().count("custody_permanent") <= 1
 
 
 def test_commands_leave_no_token_behind(lab, leased_database):

@@ -14,7 +14,7 @@ from requests import HTTPError
 from tests.integration.pki_engine import FILES, pki, pki_section  # noqa: F401 - a fixture
 from tests.integration.vault_status import enable, first, stored, wait
 from tests.support.lab import Lab
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE, SLEEP
 
@@ -114,7 +114,7 @@ def test_a_trigger_finds_a_credential_that_was_revoked(lab, leased_database, sta
     lab.start()
     leased.settle_on(1)
     leased.ask()
-    wait(lab, *UNUSED, path=ASKS)
+    wait(lab, *UNUSED, path=ROTATE_ON_PATH)
     dead = leased.credential()
     if static:
         role = leased.labels()[2]["role"]
@@ -122,7 +122,7 @@ def test_a_trigger_finds_a_credential_that_was_revoked(lab, leased_database, sta
     else:
         lab.vault.put("sys/leases/revoke", lease_id=leased.lease(2), sync=True)
     assert not leased.can_login(dead)
-    wait(lab, path=ASKS)
+    wait(lab, path=ROTATE_ON_PATH)
     assert leased.can_login(leased.credential())
     leased.note_canaries()
 

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from bridge.cli.wait.token import UsersToken
+from bridge.cli.wait.token import UserTokenRenewer
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.servers.vault import Vault
 from tests.integration.vault_status import enable
@@ -68,7 +68,7 @@ def test_a_token_is_never_shortened_and_no_refusal_is_an_error(lab, options, sel
 
     settings = VaultSettings(address=lab.vault.address, auth=TokenFile(""))
     with closing(Vault.with_token(settings, token)) as vault:
-        users_token = UsersToken(vault)
+        users_token = UserTokenRenewer(vault)
         assert bool(users_token.warning(1800)) == warns
         assert users_token.poll(dict) == {}
     after = lab.vault.put("auth/token/lookup", token=token)["data"]

@@ -33,7 +33,7 @@ def all_have(lab: Lab, value: str) -> bool:
     return {v for name in NAMES for v in lab.swarm.read(lab.name(name), "pw")} == {value}
 
 
-def test_a_wrong_version_reaches_the_canary_alone(lab: Lab) -> None:
+def test_a_wrong_version_reaches_only_the_canary(lab: Lab) -> None:
     """Its tasks fail, or only its verification does. A good one reaches all services in waves."""
     names = NAMES
     printed = f"echo {lab.canary()}; echo {lab.canary()} >&2"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 
-from tests.support.processes import PATIENCE
+from tests.support.processes import WAIT_TIMEOUT
 from tests.support.swarm import SLEEP
 
 PAGE = "docs/how-to/rotate-from-vault.md"
@@ -38,7 +38,7 @@ def start(lab, mount, *, trigger=True, command=PICKY):
 
 def wait(lab, *flags, code=0, path="key"):
     arguments = ("wait", f"{lab.mount}/{path}", "-c", "/nonexistent", "--timeout", "100s", *flags)
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while True:
         result = lab.run(*arguments, code=None, VAULT_ADDR=lab.vault.address, VAULT_TOKEN="")
         output = result.stderr + result.stdout

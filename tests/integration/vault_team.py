@@ -10,7 +10,7 @@ import requests
 
 from tests.docs.pages import bash, tools
 from tests.integration.vault_status import enable, token_for
-from tests.support.leases import ASKS
+from tests.support.leases import ROTATE_ON_PATH
 from tests.support.processes import eventually
 
 
@@ -24,7 +24,7 @@ class Team:
         rules = {
             f"{lab.mount}/{part}/{path}": {"capabilities": ["create", "read", "update"]}
             for part in ("data", "undelete")
-            for path in ("key", ASKS)
+            for path in ("key", ROTATE_ON_PATH)
         }
         lab.vault.policy(lab.name("team"), json.dumps({"path": rules}))
         policies = map(lab.name, ("reader", "requester", "team"))

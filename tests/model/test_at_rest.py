@@ -2,14 +2,14 @@
 
 import pytest
 
-from bridge.operate.requests import WishRefused
+from bridge.operate.requests import RequestRefused
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.judges.promises import ids
 from tests.model.models import leased_model
 from tests.model.models.kv_model import Model
 from tests.model.models.machine import NAMES
-from tests.support.commands import at_rest, operator_beside, run_command
+from tests.support.commands import at_rest, local_operator, run_command
 from tests.support.requests import PATH, WITH_REQUESTS
 
 
@@ -25,11 +25,11 @@ class AtRest(Model):
 
     @property
     def operator(self):
-        return operator_beside(self)
+        return local_operator(self)
 
     def reported_write(self, path):
         """A status is as of the latest poll."""
-        document = self.former.vault.at(KvPath("", "kv", path))
+        document = self.former.vault.result_for(KvPath("", "kv", path))
         polled = {version.created for version in getattr(document, "versions", {}).values()}
         writes = self.ledger.writes_to(path)
         return next((write for write in reversed(writes) if write.created in polled), writes[-1])
@@ -61,7 +61,7 @@ class AtRest(Model):
         self.vault.away = sealed
         try:
             self.operator.rollback(path, None, "")
-        except WishRefused:
+        except RequestRefused:
             return
         finally:
             self.vault.away = False
@@ -119,7 +119,7 @@ def test_a_request_after_an_unread_write_to_rotate_on(command, code, generation)
 
     def generations():
         view = model.look()
-        used = (v for v in view.mirrors_of("default", "db") if v.id in view.services_by_secret)
+        used = (v for v in view.versions_of("default", "db") if v.id in view.services_by_secret)
         return [version.identity.version for version in used]
 
     if isinstance(code, int):

@@ -8,7 +8,7 @@ import pytest
 from bridge.model.configuration.desired import Retain
 from bridge.model.stored.vault_reads import READ, FreshPaths, VaultRead
 from bridge.operate import fresh_read
-from bridge.operate.requests import Operator, WishRefused
+from bridge.operate.requests import Operator, RequestRefused
 from bridge.servers.label_writes import write_state
 from tests.support.commands import at_rest, read_by_leader, run_command
 from tests.support.fakes import POISON, Crash
@@ -172,7 +172,7 @@ def test_a_write_while_approve_waits_for_the_leader_is_not_approved():
         return read_by_leader(stack, secrets)
 
     operator = Operator(stack.swarm, stack.desired, clock=stack.clock, read_vault=slow_read)
-    with pytest.raises(WishRefused, match="newer than this request"):
+    with pytest.raises(RequestRefused, match="newer than this request"):
         operator.approve("db", "", outside_windows=True)
 
 
@@ -280,6 +280,6 @@ def test_the_label_of_a_killed_command_is_removed():
     write_state(stack.swarm, "default", {f"{READ}1": question.write(), f"{READ}2": "{"}, {})
     stack.seconds_pass(2)
     assert stack.look().reads == {"1": replace(question, answer=FreshPaths())}
-    stack.clock.now += fresh_read.ABANDONED
+    stack.clock.now += fresh_read.ABANDONED_AFTER_SECONDS
     stack.seconds_pass(2)
     assert not stack.look().reads

@@ -53,7 +53,7 @@ def test_a_healthy_service_that_passes_its_canary_is_noticed(is_retry):
     if is_retry:
         model.time_passes(12)
         model.operator.retry("key", "")
-    ignored = patch("bridge.decide.rollout.admitting.waves.passes", return_value=True)
+    ignored = patch("bridge.decide.rollout.admitting.waves.is_exempt_from", return_value=True)
     with ignored, pytest.raises(AssertionError, match=f"'{model.ids['b']}', 'c'"):
         model.time_passes(12)
 
@@ -66,7 +66,7 @@ def test_a_service_that_is_down_may_pass_its_canary_in_a_retry():
     model.time_passes(8)
     model.operator.retry("key", "")
     model.time_passes(6)
-    retried = model.look().mirrors_of("default", "key")[0]
+    retried = model.look().versions_of("default", "key")[0]
     assert (model.ids["b"], retried.id) in model.started()
 
 
@@ -88,7 +88,7 @@ def test_the_alarm_stays_on_after_the_expiry_and_services_recover(danger):
 @pytest.mark.parametrize("danger", DANGERS)
 def test_a_missing_alarm_is_noticed(danger):
     model = at_rest(ACTIONS, longest=120.0)
-    silenced = patch("bridge.decide.credentials.expiry._alarms", return_value=())
+    silenced = patch("bridge.decide.credentials.expiry._alarm_holds", return_value=())
     with silenced, pytest.raises(AssertionError, match="without an alarm"):
         DANGERS[danger](model)
 

@@ -22,7 +22,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.runtime import logs
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
@@ -167,8 +167,8 @@ class ClockModel:
 
     def newest(self) -> int:
         """Return the number of the newest generation."""
-        view = look_at_swarm(self.swarm, "default", self.clock())  # type: ignore[arg-type]
-        return view.mirrors_of("default", "db")[0].identity.version
+        view = read_swarm_view(self.swarm, "default", self.clock())  # type: ignore[arg-type]
+        return view.versions_of("default", "db")[0].identity.version
 
     def no_lease_in_use_ends(self) -> None:
         """I4."""
@@ -180,9 +180,9 @@ class ClockModel:
         """Return the leases that running tasks have; cached while the swarm is unchanged."""
         contents = self.swarm.contents()
         if contents != self._cached_contents:
-            view = look_at_swarm(self.swarm, "default", self.clock())  # type: ignore[arg-type]
+            view = read_swarm_view(self.swarm, "default", self.clock())  # type: ignore[arg-type]
             held = {held for task in view.tasks if task.running for held in task.secret_ids}
-            leased = [view.mirror_by_id[secret_id].leased for secret_id in held]
+            leased = [view.version_by_id[secret_id].leased for secret_id in held]
             assert all(leased)
             self._cached_contents, self._in_use = (
                 contents,

@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     Content,
@@ -29,18 +29,18 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels, custody_meta
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.operate.requests import Operator
-from bridge.report.notifications.problems import troubles_of
+from bridge.report.notifications.problems import problems_of
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import SECRETS
-from bridge.report.vault_status.inventory import code_of
+from bridge.report.vault_status.inventory import row_exit_code
 from bridge.report.vault_status.pages import row_of
-from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.projection import build_status_documents
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.kind import NewCredential, Prepared
+from bridge.sources.kind import NewCredential, PreparedCredential
 from bridge.sources.kv.source import KvPath
 from bridge.sources.leased.kind import AnyEngine, LeasedSection
 from bridge.sources.pki.kind import Pki, PkiSection
@@ -122,12 +122,12 @@ class Site(Bench):
         issuer, issue = IssuerDocument("ca", self.clock() + 1e6), self.leases.issue
         for owner, name, answer in (
             (Pki, "look", lambda *_, **__: issuer),
-            (Pki, "prepare", lambda *_: Prepared(certificate)),
+            (Pki, "prepare", lambda *_: PreparedCredential(certificate)),
             (AnyEngine, "look", lambda *_, **__: RoleDocument(0.0, 0.0)),
             (self.vault.statics, "role", self.vault.statics.role),
         ):
             monkeypatch.setattr(owner, name, answering(answer))
-        monkeypatch.setattr(Pki, "is_revoked", lambda *_: self.leases.reach())
+        monkeypatch.setattr(Pki, "is_revoked", lambda *_: self.leases.raise_if_away())
         monkeypatch.setattr(Pki, "revoked_issuer", lambda *_: None)
         if self.kind == "any engine":
             monkeypatch.setattr(self.leases, "issue", lambda _, meta: issue(ROLE, meta))
@@ -144,11 +144,11 @@ class Site(Bench):
 
     def credentials(self):
         swarm = self.look()
-        return [v for v in swarm.mirrors if v.leased and v.id in swarm.running_ids]
+        return [v for v in swarm.versions if v.leased and v.id in swarm.running_ids]
 
     def works(self, version):
         if version.leased.serial:
-            return self.clock() < moment(version.leased.expires)
+            return self.clock() < parse_seconds(version.leased.expires)
         if version.leased.lease:
             return self.leases.valid(version.leased.user)
         self.vault.statics.settle()
@@ -161,12 +161,14 @@ class Site(Bench):
         return next(c for c in self.plan.conditions if c.name == name)
 
     def document(self):
-        return project(self.desired, self.former, self.plan).documents[SECRETS + "db"]
+        return build_status_documents(self.desired, self.former, self.plan).documents[
+            SECRETS + "db"
+        ]
 
     def alarm(self):
         """Return the text that a pager gets; None while the alarm is off."""
         report = CycleReport(at=self.clock(), took=0.0, world=self.former, plan=self.plan)
-        for problem, text in troubles_of(report, "default").items():
+        for problem, text in problems_of(report, "default").items():
             if (problem.place.event, problem.cause) == (Topic.LEASE_DANGER, Reason.LEASE_ENDING):
                 return text
         return None
@@ -243,7 +245,7 @@ def test_the_credential_works_or_the_alarm_came_in_time_and_stays_on(kind, event
         assert site.clock() - quiet_at >= NOTICE, site.plan.holds
         assert exit_code(site.plan) != Exit.DONE
     if not site.logs_in() and (document := site.document()):
-        assert code_of(row_of("db", document)) != Exit.DONE
+        assert row_exit_code(row_of("db", document)) != Exit.DONE
         assert document.complete is None
 
 
@@ -273,7 +275,7 @@ def test_a_pipelines_successor_that_is_out_of_reach_silences_no_alarm(
         assert site.document().next_step not in ("", "wait")
         site.seconds_pass(int(2 * NOTICE))
     else:
-        site.leases.revoked(site.credentials()[0].leased.lease)
+        site.leases.revoke_as_admin(site.credentials()[0].leased.lease)
     site.seconds_pass(25)
     if obstacle == "window":
         assert site.logs_in()
@@ -294,7 +296,7 @@ def test_a_removed_entry_alarms_at_once_with_its_services_and_the_true_date(kind
     assert condition.running_lease.hard_end == pytest.approx(site.ends, abs=3)
 
     site.seconds_pass(int(LIFETIME))
-    assert site.condition().lost
+    assert site.condition().has_lost_credential
     site.swarm.remove_service(site.api)
     site.seconds_pass(5)
     assert site.alarm() is None
@@ -350,16 +352,16 @@ def test_the_seal_comes_first_when_tasks_fail_during_a_rollout(restarts, monkeyp
     site.seconds_pass(40)
     assert site.alarm()
     for name in ("db", "one"):
-        assert site.condition(name).innermost == Reason.VAULT_UNREACHABLE
+        assert site.condition(name).root_reason == Reason.VAULT_UNREACHABLE
     # A command in another container has only the swarm, and what the leader publishes there.
     swarm, now = site.look(), site.clock()
-    world = World(infer_vault(site.desired, swarm, now, site.plan.seen), swarm)
+    world = World(infer_vault_view(site.desired, swarm, now, site.plan.seen), swarm)
     shown = decide(site.desired, world, Memory(), now)
-    assert {condition.innermost for condition in shown.conditions} == {Reason.VAULT_UNREACHABLE}
+    assert {condition.root_reason for condition in shown.conditions} == {Reason.VAULT_UNREACHABLE}
     expiry = "cannot look up" if restarts else "expired at"
     assert any(expiry in hold.message for hold in shown.holds)
     if not restarts:  # only then is the expiry known
-        assert not any(version.quarantined for version in site.look().mirrors)
+        assert not any(version.quarantined for version in site.look().versions)
 
 
 def test_a_former_roles_credential_is_not_complete_while_lookups_are_denied(monkeypatch):

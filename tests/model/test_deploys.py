@@ -34,7 +34,7 @@ def test_many_random_examples(model, batch):
 
 def alias_version(model, secret):
     (version_id,) = model.versions_in_aliases(secret)
-    return model.look().mirror_by_id[version_id].identity.version
+    return model.look().version_by_id[version_id].identity.version
 
 
 def test_a_rotation_finishes_though_deploys_come_faster_than_the_bake():
@@ -90,7 +90,7 @@ def test_aliases_return_after_a_crash_at_each_write_of_a_switch(write):
     model = on_the_alias(FileDeploys, skips=False)
     model.fields["db"]["user"] = "another user"
     model.rotate("db", "good")
-    while not model.look().mirrors_of("default", "db")[0].good or len(model.ledger.mirrored()) < 3:
+    while not model.look().versions_of("default", "db")[0].good or len(model.ledger.mirrored()) < 3:
         model.time_passes(1)
     assert alias_version(model, "db") == 1
     model.killed(after=write + 1, done=True)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.evidence.overlap import windows_of
+from bridge.evidence.overlap import overlaps_from_records
 from bridge.model.configuration.settings import AuditSettings
 from tests.support.fakes.store import secrets_of
 from tests.support.quick_service import QuickService
@@ -49,7 +49,7 @@ def test_a_period_outlasts_the_deploy_that_cuts_its_rollout_short(tmp_path, afte
     scene.cycles_come_to_rest()
 
     records = map(json.loads, file.read_text().splitlines())
-    periods = windows_of([record for record in records if record.get("secret") == "db"])
+    periods = overlaps_from_records([record for record in records if record.get("secret") == "db"])
     assert scene.overlaps
     assert all(period.end for period in periods)
     for at in scene.overlaps:

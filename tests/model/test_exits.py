@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from tests.model.harness.exits import RUN, at_rest, succeeds_within
 from tests.model.harness.runs import in_batches, run_batch, step
 from tests.model.models.deploy_models import Deploys
@@ -51,7 +51,7 @@ def with_a_worker(*args, **kwargs):
 
 
 def newest(model):
-    return model.look().mirrors_of("default", "db")[0]
+    return model.look().versions_of("default", "db")[0]
 
 
 def blame_of(model, name="a"):
@@ -78,7 +78,7 @@ def test_a_worker_that_fails_or_exits_much_sooner_is_rolled_back(value):
     model.swarm.edit(model.ids["b"], lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
     model.rotate("db", value)
     assert not succeeds_within(model, 40)
-    assert blame_of(model) in (By.FAILURE, By.SERVICE)
+    assert blame_of(model) in (QuarantineCause.FAILURE, QuarantineCause.SERVICE)
     assert value not in {v.text for v in model.ledger.values_of(model.ledger.specs[model.ids["a"]])}
     model.rotate("db", "good")
     assert succeeds_within(model, 60), model.plan.conditions
@@ -99,7 +99,8 @@ def test_a_server_that_begins_to_exit_with_0_is_no_worker():
     model.time_passes(3)
     model.swarm.workers["a"] = RUN
     assert not succeeds_within(model, 40)
-    assert blame_of(model) in (By.FAILURE, By.SERVICE)  # it exits after its rollback too
+    # it exits after its rollback too
+    assert blame_of(model) in (QuarantineCause.FAILURE, QuarantineCause.SERVICE)
 
 
 def with_a_long_monitor(action):
@@ -136,7 +137,7 @@ def test_a_crash_loop_without_task_history_is_found_before_the_timeout(value):
     model.swarm.keep_history(0)
     model.rotate("db", value)
     assert not succeeds_within(model, 20)
-    assert blame_of(model) == By.FAILURE
+    assert blame_of(model) == QuarantineCause.FAILURE
 
 
 @pytest.mark.parametrize("limit", [0, 1, 2])
@@ -174,4 +175,4 @@ def test_exit_code_255_on_an_overlay_network_fails_a_version(action):
     model.cycles_come_to_rest()
     model.rotate("db", FATAL)
     model.time_passes(12)
-    assert blame_of(model) == By.FAILURE
+    assert blame_of(model) == QuarantineCause.FAILURE

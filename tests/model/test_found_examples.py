@@ -8,8 +8,8 @@ from collections import Counter
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
-from bridge.report.vault_status.verdict import Goal
+from bridge.model.stored.marks import QuarantineCause
+from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.judges.trace import Trace
 from tests.model.models.advised_models import Advised, LeasedAdvised
 from tests.model.models.deploy_models import Deploys, FileDeploys, LeasedDeploys
@@ -259,7 +259,7 @@ def test_a_good_password_stays_valid_for_a_service_that_has_yet_to_try_the_next(
     model.deployed_again(name="a", replicas=0, away=1, same=False)
     model.teardown()
     proven = next(frame for frame in trace.frames if frame.runs("b", "db_v2"))
-    assert not proven.versions["db_v1"].leased.over
+    assert not proven.versions["db_v1"].leased.is_retiring_or_invalid
 
 
 def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
@@ -309,7 +309,10 @@ def test_a_version_stays_blamed_after_its_alias_is_relabelled():
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=2)
     model.away(times=3)
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
-    assert (trace.latest.aliases["db"], trace.latest.marks("db_v2")) == ("db_v3", {By.FAILURE})
+    assert (trace.latest.aliases["db"], trace.latest.marks("db_v2")) == (
+        "db_v3",
+        {QuarantineCause.FAILURE},
+    )
     model.teardown()
 
 
@@ -805,7 +808,7 @@ def test_an_alias_that_passes_to_a_later_version_explains_an_earlier_failure():
     model.away(times=3)
     model.answers_of_vault_come_late(late=("none", "none", "former", "none", "former", "none"))
     model.a_failed_service_is_removed(path="key", away=1)
-    assert By.FAILURE in trace.latest.marks("key_v3")
+    assert QuarantineCause.FAILURE in trace.latest.marks("key_v3")
     model.teardown()
 
 
@@ -1093,7 +1096,9 @@ def test_a_plain_rollback_skips_a_destroyed_version_that_was_once_chosen():
     model.time_passes(times=7, choice=8)
     rolled_back_from = model.clock()
     model.all_deployed_again_after_a_rollback(path="db", replicas=2, same=True)
-    assert not any(By.OPERATOR in frame.marks("db_v3") for frame in trace.since(rolled_back_from))
+    assert not any(
+        QuarantineCause.OPERATOR in frame.marks("db_v3") for frame in trace.since(rolled_back_from)
+    )
     model.teardown()
 
 
@@ -1139,7 +1144,7 @@ def test_a_service_that_is_up_between_two_crashes_condemns_no_other_secret():
     model.rotate(path="key", kind="late")
     model.a_failed_service_is_removed(path="db", away=1)
     model.teardown()
-    assert not any(By.FAILURE in frame.marks("db_user_v3") for frame in trace.frames)
+    assert not any(QuarantineCause.FAILURE in frame.marks("db_user_v3") for frame in trace.frames)
 
 
 def test_a_server_that_exited_with_0_cannot_be_rolled_back_to_a_removed_alias():
@@ -1305,7 +1310,7 @@ def test_wait_is_not_done_on_the_expired_credential_of_a_former_role_in_a_pause(
     model.a_role_is_moved_and_deleted(seconds=20)
     model.vault_is_away(times=30)
     model.the_engine_restarts(after=1, unseen=1)
-    goal = Goal("kv/go", model.request(), model.request(), until_unused=False)
+    goal = WaitGoal("kv/go", model.request(), model.request(), until_unused=False)
     expired = (frame for frame in trace.frames if ("b", "mq") in frame.locked_out)
     assert {frame.status().is_done(goal) for frame in expired} == {False}
     model.teardown()
@@ -1414,7 +1419,7 @@ def test_no_rollback_goes_to_a_missing_lease_whose_token_cannot_be_looked_up():
         verified=False,
     )
     model.cycles_come_to_rest()
-    (former,) = model.look().mirrors_of("default", "mq")
+    (former,) = model.look().versions_of("default", "mq")
     model.rotate(name="mq", kind="late", how="")
     while former.id in model.look().service_by_name["b"].secret_ids:
         model.seconds_pass(1)

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from tests.model.harness.exits import at_rest, succeeds_within
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch
 from tests.model.judges.promises import ids
@@ -41,7 +41,7 @@ def with_a(form, model_class=Kinds, **settings):
 
 
 def quarantines(model):
-    return [mark for version in model.look().mirrors for mark in version.asides.values()]
+    return [mark for version in model.look().versions for mark in version.asides.values()]
 
 
 @pytest.mark.parametrize("model_class", MODELS)
@@ -95,7 +95,7 @@ def test_a_worker_is_healthy_after_its_rollback(form):
     model.rotate("db", DUD)
     model.seconds_pass(90)
     assert model.plan.rollouts["a"].phase == Phase.IDLE
-    assert [mark.by for mark in quarantines(model)] == [By.FAILURE]
+    assert [mark.by for mark in quarantines(model)] == [QuarantineCause.FAILURE]
     assert not model.plan.rollouts["a"].unhealthy
 
 
@@ -184,7 +184,7 @@ def test_the_restart_delay_of_a_timer_does_not_count_towards_the_timeout(monkeyp
     model = updated_as_its_run_ends(monkeypatch)
     for _ in range(70):
         model.time_passes(1)
-        assert not any(version.blocks or version.asides for version in model.look().mirrors)
+        assert not any(version.blocks or version.asides for version in model.look().versions)
     assert succeeds_within(model, 20), model.plan.conditions
 
 

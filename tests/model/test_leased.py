@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.advice.words import in_words
+from bridge.model.advice.sentences import format_steps
 from tests.model.harness.runs import in_batches, run, run_batch
 from tests.model.judges.retry_budget import HOUR, TRIES
 from tests.model.models.leased import (
@@ -56,7 +56,7 @@ def test_a_lost_user_is_not_synced_once_a_renewal_has_reported_it(kind: str) -> 
     model.seconds_pass(22)
     model.restarted()
     model.time_passes(3)
-    assert model.look().mirrors_of("default", "db")[-1].leased.dead
+    assert model.look().versions_of("default", "db")[-1].leased.dead
     model.teardown()
 
 
@@ -64,7 +64,7 @@ def test_crashes_replace_a_lost_user_before_any_renewal() -> None:
     model = at_rest(["rollback", "pause"], crashes=True)
     model.a_role_changes("db", 3000.0, 1e5)
     model.a_whole_rotation("db", "", "")
-    lost = model.look().mirrors_of("default", "db")[0]
+    lost = model.look().versions_of("default", "db")[0]
     model.a_user_is_lost("db", 0)
     model.seconds_pass(int(RECOVERY))
     assert lost.id not in model.in_use()
@@ -96,7 +96,7 @@ def test_the_credential_of_a_deleted_role_ends_after_its_grace(model: LeasedMode
 def test_no_service_gets_a_credential_whose_custody_stays_provisional(model: LeasedModel) -> None:
     """I10."""
     model.rotate("db", "", "")
-    while len(model.look().mirrors_of("default", "db")) == 1:
+    while len(model.look().versions_of("default", "db")) == 1:
         model.time_passes(1)
     model.vault_is_away(70)
     model.teardown()
@@ -127,7 +127,7 @@ def test_retries_for_a_crashing_service_are_bounded_before_the_maximum_expiry() 
     model = at_rest(["rollback", "rollback"], longest=300.0)
     model.falls_ill("a")
     model.seconds_pass(300)
-    tries = model.look().mirrors_of("default", "db")[0].identity.version - 1
+    tries = model.look().versions_of("default", "db")[0].identity.version - 1
     assert 3 < tries <= 6
     model.teardown()
 
@@ -162,7 +162,7 @@ def test_tries_in_a_lockout_are_spaced_and_go_on_until_the_service_recovers(seco
     model.all_are_cured()
     model.seconds_pass(int(RECOVERY))
     view = model.look()
-    assert all(model.is_valid(view.mirror_by_id[i]) for i in view.service_by_name["b"].secret_ids)
+    assert all(model.is_valid(view.version_by_id[i]) for i in view.service_by_name["b"].secret_ids)
     assert len(model.running(model.ids["b"])) == 3
 
 
@@ -182,7 +182,7 @@ def test_a_rolled_back_generation_outlasts_a_successor_that_fails(model: LeasedM
     model.time_passes(4)
     model.operator.rollback("db", 1, "")
     model.seconds_pass(30)
-    left = model.look().mirrors_of("default", "db")[0].leased
+    left = model.look().versions_of("default", "db")[0].leased
     model.rotate("db", POISON, "")
     model.time_passes(15)
     assert left
@@ -197,7 +197,7 @@ def test_a_service_that_recovers_just_before_the_maximum_expiry_gets_a_credentia
     model.swarm.sick.clear()
     model.time_passes(ONE_ROLL)
     view = model.look()
-    assert view.mirrors_of("default", "db")[0].id in view.service_by_name["a"].secret_ids
+    assert view.versions_of("default", "db")[0].id in view.service_by_name["a"].secret_ids
     model.teardown()
 
 
@@ -233,7 +233,7 @@ def test_a_failed_check_is_raised_despite_a_crash_after_it(model: LeasedModel) -
 def test_a_split_static_pair_names_the_commands_that_join_it(command: str) -> None:
     model = at_rest(["rollback", "rollback"], kind="static")
     model.ill_during_a_rotation("a", 10)
-    assert f"`vault-bridge {command}`" in in_words(model.cycle().holds[0].steps, "db")
+    assert f"`vault-bridge {command}`" in format_steps(model.cycle().holds[0].steps, "db")
     if command == "retry db":
         model.operator.retry("db", "")
     else:
@@ -261,7 +261,7 @@ def test_no_rollback_goes_to_a_lease_that_was_just_not_found(model: LeasedModel)
     model.seconds_pass(60)
     model.rotate("mq", POISON, "")
     model.time_passes(5)
-    assert model.look().mirrors_of("default", "mq")[0].quarantined
+    assert model.look().versions_of("default", "mq")[0].quarantined
     model.somebody_revokes("mq", back=1, custody=False)
     model.teardown()
 
@@ -339,7 +339,7 @@ def test_a_longer_ttl_of_the_role_causes_no_rotation() -> None:
     model.seconds_pass(30)
     model.a_role_changes("db", 60.0, 1e5)
     model.seconds_pass(30)
-    assert [m.identity.version for m in model.look().mirrors_of("default", "db")] == [1]
+    assert [m.identity.version for m in model.look().versions_of("default", "db")] == [1]
 
 
 def test_no_rollback_goes_to_a_replaced_static_password_while_vault_is_away() -> None:
@@ -518,5 +518,5 @@ def test_a_bake_that_outlasts_the_lease_lets_no_credential_expire_in_use():
     model.configure_rollout(bake=30.0, timeout=300.0)
     for _ in range(60):
         model.seconds_pass(5)
-        assert not any(condition.lost for condition in model.plan.conditions)
-    assert max(v.identity.version for v in model.look().mirrors_of("default", "db")) > 3
+        assert not any(condition.has_lost_credential for condition in model.plan.conditions)
+    assert max(v.identity.version for v in model.look().versions_of("default", "db")) > 3

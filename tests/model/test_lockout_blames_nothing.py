@@ -12,7 +12,7 @@ ACTIONS = ["rollback", "pause"]
 
 
 def newest(model: LeasedModel, name: str) -> SecretVersion:
-    return model.look().mirrors_of("default", name)[0]
+    return model.look().versions_of("default", name)[0]
 
 
 def locked_out(action: str) -> LeasedModel:

@@ -14,7 +14,7 @@ from bridge.model.configuration.desired import (
     Mapping,
     Rollout,
 )
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.judges.promises import Promises, ids
@@ -50,7 +50,7 @@ class LostUser(Promises):
         self.cycles_come_to_rest()
 
     def newest(self, name):
-        return self.look().mirrors_of("default", name)[0]
+        return self.look().versions_of("default", name)[0]
 
     def lose_user(self):
         self.swarm.spoil(self.newest("db").id, POISON)
@@ -77,12 +77,14 @@ def test_a_bad_version_gets_only_that_one_try():
     model.vault.write("key", POISON)
     model.seconds_pass(100)
     assert POISON not in model.values()
-    assert model.newest("key").asides[model.ids["api"]].by == By.FAILURE
+    assert model.newest("key").asides[model.ids["api"]].by == QuarantineCause.FAILURE
 
 
 @pytest.mark.parametrize("failure_action", ["rollback", "pause"])
 def test_a_service_recovers_although_the_new_generation_came_too_early(failure_action, monkeypatch):
-    monkeypatch.setattr("bridge.decide.credentials.replacing.CRASH_PAUSE", 80.0, raising=False)
+    monkeypatch.setattr(
+        "bridge.decide.credentials.replacing.CRASH_RETRY_DELAY", 80.0, raising=False
+    )
     model = LostUser(failure_action)
     model.lose_user()
     model.swarm.sick.add("api")  # its database is still being restored

@@ -17,9 +17,9 @@ from bridge.errors import AnswerLost, SwarmRefused
 from bridge.model.configuration.desired import Desired, FileFields, Retain, Rollout
 from bridge.model.stored.requests import pause_of
 from bridge.model.versions.labels import UNUSED
-from bridge.observe.swarm.cache import WHOLE
-from bridge.operate.requests import Operator, WishRefused
-from bridge.report.vault_status.projection import Projector, project
+from bridge.observe.swarm.cache import FULL_READ_INTERVAL
+from bridge.operate.requests import Operator, RequestRefused
+from bridge.report.vault_status.projection import StatusDocumentBuilder, build_status_documents
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.judges.promises import ids
@@ -67,7 +67,7 @@ class ManyGroups(Stack):
     )
     def begin(self, in_flight=1, share=0.0, max_services=None, waves=(), keep=2, read_takes=0.0):
         self.hears, self.read_takes, self.values = True, read_takes, 0
-        self.projector = Projector()
+        self.projector = StatusDocumentBuilder()
         self.ids = {name: self.swarm.deploy(name, 1, "rollback") for name in SERVICES}
         for path, _ in self.shared.values():
             self.rotated(path)
@@ -95,7 +95,7 @@ class ManyGroups(Stack):
         self.process().swarm_watch.full_read_took = self.read_takes
         if self.hears:
             return super().cycle()
-        self.swarm.happened()
+        self.swarm.take_events()
         self.cycle_without_events()
         return self.plan
 
@@ -106,7 +106,7 @@ class ManyGroups(Stack):
         super().a_cycle_has_ended()
         if self.former and self.plan:
             cycle = self.desired, self.former, self.plan
-            assert self.projector.project(*cycle) == project(*cycle)
+            assert self.projector.build(*cycle) == build_status_documents(*cycle)
 
     def is_limited(self, service_id, before):
         return not self.desired.rollout.part_in_flight and super().is_limited(service_id, before)
@@ -114,13 +114,13 @@ class ManyGroups(Stack):
     def a_service_is_moved(self, service_id, before, after):
         """Whatever events were lost, an update obeys pauses and quarantines."""
         view = self.look()
-        for version in map(view.mirror_by_id.get, after - before):
-            own = view.mirrors_of("default", version.secret)
-            is_rollback = any(v.id in before and v.aside_for(service_id) for v in own)
+        for version in map(view.version_by_id.get, after - before):
+            own = view.versions_of("default", version.secret)
+            is_rollback = any(v.id in before and v.quarantine_for(service_id) for v in own)
             is_rollback |= any(v.id in before and v.is_blocked_for(service_id) for v in own)
             if not is_rollback:
                 assert pause_of(view.pauses, version.secret) is None, version
-                assert not version.withdrawn, version
+                assert not version.is_quarantined_for_all, version
 
     def an_action_has_ended(self, outcome):
         """I16: no version is declared unused that a spec names."""
@@ -172,12 +172,12 @@ class ManyGroups(Stack):
 
     @step(name=["", *NAMES], do=["pause", "resume", "resume", "approve"])
     def an_operator_holds(self, name, do):
-        with contextlib.suppress(WishRefused):
+        with contextlib.suppress(RequestRefused):
             getattr(self.operator, do)(name, "")
 
     @step(name=NAMES, do=["rollback", "retry"])
     def an_operator_requests(self, name, do):
-        with contextlib.suppress(WishRefused):
+        with contextlib.suppress(RequestRefused):
             if do == "rollback":
                 self.operator.rollback(name, None, "")
             else:
@@ -205,7 +205,7 @@ class ManyGroups(Stack):
     @step(name=SERVICES, secret=NAMES, back=(0, 1))
     def takes_a_version_of_another_group(self, name, secret, back):
         """Somebody links two groups by hand, possibly with a former version."""
-        versions = self.look().mirrors_of("default", secret)[back : back + 1]
+        versions = self.look().versions_of("default", secret)[back : back + 1]
         if name not in self.ids or name in SECRETS[secret][1] or not versions:
             return
         file = {"Name": "by-hand", "UID": "0", "GID": "0", "Mode": 0o444}
@@ -231,7 +231,7 @@ class ManyGroups(Stack):
 
     def teardown(self):
         """A lost event only delays: after one full read, the bridge comes to rest (I5)."""
-        self.seconds_pass(int(WHOLE) + 1)
+        self.seconds_pass(int(FULL_READ_INTERVAL) + 1)
         self.hears = True
         self.cycles_come_to_rest()
 

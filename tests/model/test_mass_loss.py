@@ -49,8 +49,8 @@ class MassLoss(Promises):
 
     def lose(self, *names):
         for name in names:
-            version = self.look().mirrors_of("default", name)[0]
-            self.vault.leases.revoked(version.leased.lease)
+            version = self.look().versions_of("default", name)[0]
+            self.vault.leases.revoke_as_admin(version.leased.lease)
             self.swarm.spoil(version.id, POISON)
 
     def locked_out(self):
@@ -109,4 +109,4 @@ def test_crashes_on_a_lost_credential_replace_no_other():
     model.lose("s1")
     model.seconds_pass(60)
     model.has_recovered()
-    assert [v.docker_name for v in model.look().mirrors_of("default", "s2")] == ["s2_v1"]
+    assert [v.docker_name for v in model.look().versions_of("default", "s2")] == ["s2_v1"]

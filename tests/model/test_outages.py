@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.report.vault_status.verdict import Result
+from bridge.report.vault_status.verdict import WaitResult
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.judges.promises import held_by
 from tests.model.models.kv_model import Model
@@ -112,7 +112,7 @@ def test_wait_calls_a_version_failed_only_once_the_former_one_works(action, ever
     for _ in range(20):
         model.time_passes(1)
         (verdict,) = model.status().verdicts(goal).values()
-        if verdict.result in (Result.FAILED, Result.HELD):
+        if verdict.result in (WaitResult.FAILED, WaitResult.HELD):
             break
-    assert verdict.result == (Result.FAILED if is_bad else Result.HELD), verdict
+    assert verdict.result == (WaitResult.FAILED if is_bad else WaitResult.HELD), verdict
     assert ("may lie elsewhere" in str(verdict)) != is_bad, verdict

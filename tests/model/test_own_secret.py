@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.cli.wait.follow import conclusion, freed_values
-from bridge.decide.commands.awaited import awaited
+from bridge.cli.wait.follow import closing_lines, freed_values
+from bridge.decide.commands.pending_work import pending_work_of
 from bridge.errors import Exit
-from bridge.report.status.exits import exit_code, outcome
-from bridge.report.vault_status.verdict import Goal, Result
+from bridge.report.status.exits import exit_code, plan_for_exit_code
+from bridge.report.vault_status.verdict import WaitGoal, WaitResult
 from tests.model.harness.fields import Application, current_version, wait
 from tests.model.models.leased import LeasedMachine
 from tests.support.fakes import POISON
@@ -38,7 +38,9 @@ def rotate_and_retire(application: Application, **fields: str) -> str:
     assert freed_values(seen[-1])
     assert values_in_tasks(application) == set(application.fields.values())
     version = current_version(application, "app")
-    return " ".join(conclusion(Goal("kv/app", version, version, until_unused=True), seen[-1]))
+    return " ".join(
+        closing_lines(WaitGoal("kv/app", version, version, until_unused=True), seen[-1])
+    )
 
 
 @pytest.mark.parametrize("alias", [True, False])
@@ -60,7 +62,7 @@ def test_the_first_patch_replaces_a_hand_made_alias():
 
 def test_a_held_hand_made_alias_keeps_its_replaced_value_in_use():
     application = adopted(alias=True)
-    first = application.look().mirrors_of("default", "f1")[0].identity
+    first = application.look().versions_of("default", "f1")[0].identity
     application.operator.pause("f1", "")
     application.patch(f0="a", f1="b")
     assert wait(application, "app", until_unused=True)[0] == Exit.HELD
@@ -74,7 +76,7 @@ def test_a_bad_field_is_a_failure_and_its_correction_a_success(action, skips, ot
     application.patch(f2=POISON, **others)
     code, seen = wait(application, "app")
     assert code == Exit.ROLL_FAILED
-    assert [name for (_, name), v in seen[-1].items() if v.result == Result.FAILED] == ["f2"]
+    assert [name for (_, name), v in seen[-1].items() if v.result == WaitResult.FAILED] == ["f2"]
     assert wait(application, "key")[0] == Exit.DONE
 
     application.cycles_come_to_rest()
@@ -102,9 +104,9 @@ def test_a_failed_generation_is_never_held_and_its_successor_is_followed(action)
     machine = requested(action, "dynamic", POISON)
     code, seen = wait(machine, "go")
     assert code == Exit.ROLL_FAILED
-    assert Result.HELD not in {verdicts["default", "db"].result for verdicts in seen}
+    assert WaitResult.HELD not in {verdicts["default", "db"].result for verdicts in seen}
 
-    while machine.look().mirrors_of("default", "db")[0].has_failed:
+    while machine.look().versions_of("default", "db")[0].has_failed:
         machine.time_passes(1)
     assert wait(machine, "go")[0] == Exit.DONE
 
@@ -130,11 +132,11 @@ def test_a_command_ends_while_an_unrelated_service_still_rolls(action, value, ba
         application.vault.put("key", {"key": f"value-{second}"})
         application.tick()
         plan = application.cycle()
-        if not awaited("f0", application.former.swarm.wishes.get("f0"), plan):
+        if not pending_work_of("f0", application.former.swarm.wishes.get("f0"), plan):
             break
     else:
         pytest.fail("the command still waits")
-    assert awaited("key", None, plan)
-    assert awaited("", None, plan)
-    assert exit_code(outcome(plan, "f0", back=back)) == code
+    assert pending_work_of("key", None, plan)
+    assert pending_work_of("", None, plan)
+    assert exit_code(plan_for_exit_code(plan, "f0", back=back)) == code
     assert values_in_tasks(application) == {in_tasks}

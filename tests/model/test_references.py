@@ -19,7 +19,7 @@ from bridge.model.cycle.actions import RollService
 from bridge.model.swarm.service import Reference
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
-from tests.support.references import CASES, Case, judge
+from tests.support.references import CASES, Case, assert_changed_as_configured
 
 
 class Rolled(Bench):
@@ -71,7 +71,7 @@ class Rolled(Bench):
 def test_a_roll_changes_only_the_references_with_a_configured_target(case: Case) -> None:
     bench = Rolled(case)
     held = bench.roll()
-    judge(case, bench.references(), held=held)
+    assert_changed_as_configured(case, bench.references(), held=held)
     updates = [what for what in bench.swarm.writes if what.startswith("update")]
     assert len(updates) == (not held)
     # Nothing is left to be changed either, not even at once (I5).

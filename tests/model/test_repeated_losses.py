@@ -34,7 +34,7 @@ def test_password_that_vault_rotates_on_time_does_not_count_as_a_loss() -> None:
     model.rolled_back_by_hand(name="a")
     model.all_credentials_are_lost(first="mq", gap=2)
     model.time_passes(times=10)
-    assert len(model.look().mirrors_of("default", "db")[0].leased.vanished) == 2
+    assert len(model.look().versions_of("default", "db")[0].leased.vanished) == 2
     model.teardown()
 
 
@@ -46,7 +46,7 @@ def _paused_by_losses(**more: object) -> LeasedModel:
 
 
 def _newest_is_valid(model: LeasedModel) -> bool:
-    return model.is_valid(model.look().mirrors_of("default", "db")[0])
+    return model.is_valid(model.look().versions_of("default", "db")[0])
 
 
 @pytest.mark.parametrize("kind", ["dynamic", "static"])
@@ -77,5 +77,5 @@ def test_replaced_losses_stay_in_the_status_and_keep_no_rotation_from_being_comp
     (condition,) = (each for each in model.plan.conditions if each.name == "db")
     assert (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
     swarm = model.look()
-    versions = swarm.mirrors_of("default", "db")
+    versions = swarm.versions_of("default", "db")
     assert complete_version(condition, versions, swarm, model.plan.rollouts) == versions[0]

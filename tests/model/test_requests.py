@@ -9,7 +9,7 @@ import pytest
 
 from bridge.errors import SwarmError
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from tests.model.harness.process import SETTINGS
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.models.kv_model import Model
@@ -56,7 +56,9 @@ class Requests(Model):
         new = [a.created for a in log.answers if a not in former.answers and a.result != "skipped"]
         for created in new:
             assert created in self.due, "it was written while requests were off"
-            assert all(instant(created) > instant(other) for other in self.answered)
+            assert all(
+                parse_nanoseconds(created) > parse_nanoseconds(other) for other in self.answered
+            )
             self.answered[created] += 1
         for reason, created in self._by_reason.items():
             if reason in str(self._labels) and reason not in str(before):
@@ -111,8 +113,10 @@ class Requests(Model):
         versions = self.vault.documents.get(PATH, {}).get("versions", {}).values()
         present = {version["created_time"] for version in versions}
         if self.look().has_state:
-            newest = max(map(instant, self.answered), default=0)
-            assert not [created for created in present & self.due if instant(created) > newest]
+            newest = max(map(parse_nanoseconds, self.answered), default=0)
+            assert not [
+                created for created in present & self.due if parse_nanoseconds(created) > newest
+            ]
         self.vault.delete_metadata(PATH)
         super().teardown()
 

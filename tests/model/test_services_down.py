@@ -6,11 +6,11 @@ from unittest.mock import patch
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.report.status.exits import exit_code
 from tests.model.models.kv_model import Model
 from tests.model.models.leased_model import at_rest
@@ -67,8 +67,8 @@ def test_first_tasks_whose_database_starts_late_cost_no_good_value(action):
     model.seconds_pass(100)
     service = status_of(model).services[0]
     assert (service.version, service.tasks) == (2, (1, 1))
-    assert not any(version.quarantined for version in model.look().mirrors)
-    model.seconds_pass(int(LATELY))  # any crash loop is reported for this long
+    assert not any(version.quarantined for version in model.look().versions)
+    model.seconds_pass(int(RECENT_FAILURE_SECONDS))  # any crash loop is reported for this long
     condition = status_of(model)
     assert (condition.state, condition.running_version) == (State.SYNCED, 2)
 
@@ -80,7 +80,7 @@ def scaled_up_before_its_database(action="pause", *, has_port=False, history=5, 
         ports = {"Ports": [{"TargetPort": 80, "PublishedPort": 80}]}
         model.edit_service(model.ids["a"], lambda spec: spec.update(EndpointSpec=ports))
     if revoked:
-        _, former = model.look().mirrors_of("default", "db")
+        _, former = model.look().versions_of("default", "db")
         model.swarm.rejected.add(model.swarm.value(former.id))
     model.falls_ill("a")
     scale(model, 1, "a")
@@ -105,12 +105,12 @@ def test_a_service_whose_database_starts_after_its_rollback_recovers(action, rev
     model = scaled_up_before_its_database(action, revoked=revoked)
     model.configure_rollout(timeout=90.0)
     model.seconds_pass(70)
-    assert any(version.quarantined for version in model.look().mirrors)
+    assert any(version.quarantined for version in model.look().versions)
     model.swarm.sick.clear()
     model.seconds_pass(120)
     service = status_of(model).services[0]
     assert (service.version, service.tasks) == (2, (1, 1))
-    newest, _ = model.look().mirrors_of("default", "db")
+    newest, _ = model.look().versions_of("default", "db")
     assert newest.good
     assert not newest.quarantined
 
@@ -192,8 +192,8 @@ def test_a_release_with_a_bug_leads_to_its_log_before_the_held_version(hold, com
     model.edited("a", "env")
     model.seconds_pass(20)
     condition = status_of(model)
-    assert condition.innermost == Reason.SERVICE_UNHEALTHY
-    actions = [step.action for step in next_steps(condition)]
+    assert condition.root_reason == Reason.SERVICE_UNHEALTHY
+    actions = [step.action for step in advice_steps_for(condition)]
     assert actions[:2] == [step.action for step in USUAL_STEPS[Reason.SERVICE_UNHEALTHY][:2]]
     assert actions[-1] == command
 
@@ -201,7 +201,7 @@ def test_a_release_with_a_bug_leads_to_its_log_before_the_held_version(hold, com
 def test_a_revoked_credential_is_reported_until_its_service_is_up_again():
     model = at_rest(["pause", "pause"])
     (name,) = (service.name for service in status_of(model, "mq").services)
-    (old,) = model.look().mirrors_of("default", "mq")
+    (old,) = model.look().versions_of("default", "mq")
     model.swarm.slow.add(name)
     model.swarm.rejected.add(model.swarm.value(old.id))
     model.somebody_revokes("mq", 0, custody=False)
@@ -212,7 +212,7 @@ def test_a_revoked_credential_is_reported_until_its_service_is_up_again():
         (service,) = condition.services
         if service.version == 2 and service.tasks[0] == 0:
             seconds_down += 1
-            assert condition.lost
+            assert condition.has_lost_credential
             assert exit_code(model.plan_of_status())
             assert "revoked" in condition.message
     assert seconds_down
@@ -227,7 +227,7 @@ def test_the_steps_for_taking_a_secret_away_leave_the_service_without_it(leased,
     )
     shop.deploy()
     shop.runs()
-    *_, unlist, deploy, rotate = next_steps(shop.db)
+    *_, unlist, deploy, rotate = advice_steps_for(shop.db)
     assert (unlist.then, deploy.then, rotate.then, rotate.action) == (False, True, True, rotation)
 
     shop.desired = replace(shop.desired, secrets=(secret("db", "canary", leased=leased),))
@@ -259,7 +259,7 @@ def test_a_value_that_settles_hides_no_crashes_and_is_not_hidden_by_them():
 
 def test_a_repair_is_not_exit_0_while_the_service_has_no_task():
     model = settled()
-    (old,) = model.look().mirrors_of("default", "db")
+    (old,) = model.look().versions_of("default", "db")
     model.swarm.slow.add("a")
     model.swarm.rejected.add(model.swarm.value(old.id))
     scale(model, 0, "b")

@@ -15,14 +15,14 @@ from tests.model.models.leased_model import at_rest
 def test_leases_are_renewed_for_longer_than_their_ttl(kind: str, standby: bool) -> None:
     model = at_rest(["rollback", "pause"], kind=kind)
     model.the_swarm_is_away(70, standby)
-    assert all(model.is_valid(version) for version in model.look().mirrors if version.leased)
+    assert all(model.is_valid(version) for version in model.look().versions if version.leased)
 
 
 def test_bridge_that_is_cut_off_leaves_a_shortened_lease_alone() -> None:
     model = at_rest(["rollback", "pause"])
     standby = model.process("standby")
     standby.stand_by()
-    (former,) = model.look().mirrors_of("default", "db")
+    (former,) = model.look().versions_of("default", "db")
     model.rotate("db", "", "")
     while model.credential(former).granted > 10:
         model.time_passes(1)
@@ -42,7 +42,7 @@ def test_leader_revokes_a_retired_lease_that_a_cut_off_bridge_keeps_renewing() -
     standby = model.process("standby")
     standby.stand_by()
     renewer = standby.renewer()
-    (former,) = model.look().mirrors_of("default", "db")
+    (former,) = model.look().versions_of("default", "db")
     model.rotate("db", "", "")
     for _ in range(40):
         renewer.renew()
@@ -56,6 +56,6 @@ def test_generation_without_a_task_is_renewed(cycles: int, standby: bool) -> Non
     model = at_rest(["rollback", "pause"])
     model.the_swarm_is_lost_during_a_rotation("db", cycles, standby)
     model.seconds_pass(30)
-    newest = model.look().mirrors_of("default", "db")[0]
+    newest = model.look().versions_of("default", "db")[0]
     assert (newest.identity.version, model.is_valid(newest)) == (2, True)
     assert model.is_reported_synced("db")

@@ -103,7 +103,7 @@ def test_a_failed_rollback_does_not_return_to_a_version_that_never_worked(action
         pair.comes("db", POISON)
         pair.cycle()
     for _ in range(60):
-        if not pair.look().mirrors_of("default", "db")[0].quarantined:
+        if not pair.look().versions_of("default", "db")[0].quarantined:
             pair.seconds_pass(1)
     pair.rolls_back(2)
     assert pair.rests() == (["db_v1", "key_v1"], ["db_v2", "db_v4"])
@@ -170,7 +170,7 @@ def test_a_newer_version_is_tried_if_nodes_reject_the_tasks_of_a_rollback() -> N
     pair.seconds_pass(40)
     pair.comes("db", "newer")
     pair.seconds_pass(20)
-    assert pair.look().mirrors_of("default", "db")[0].block_for(pair.service)
+    assert pair.look().versions_of("default", "db")[0].block_for(pair.service)
 
 
 @pytest.mark.parametrize(("paused", "tries"), [(False, 2), (True, 1)])
@@ -283,7 +283,7 @@ def test_sync_leaves_nothing_to_do_if_tasks_start_slowly() -> None:
     """Two versions failed together, and the service comes back before each is tried alone."""
     pair = Pair("rollback")
     pair.swarm.slow.add("api")
-    pair.swarm.take_back_at_once()
+    pair.swarm.roll_back_at_once()
     pair.comes("db", POISON)
     pair.comes("key", "newer")
     pair.syncs()

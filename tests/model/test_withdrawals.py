@@ -140,7 +140,7 @@ def test_retry_lifts_the_verdict_of_a_removed_canary():
     model.a_failed_service_is_removed("db", away=8)
     model.wish("db", "retry")
     model.seconds_pass(10)
-    newest = model.look().mirrors_of("default", "db")[0]
+    newest = model.look().versions_of("default", "db")[0]
     assert (model.ids["b"], newest.id) in model.swarm.started
 
 

@@ -29,7 +29,7 @@ def test_page_is_accessible_and_fits_a_phone(server: PageServer, tab: OpenTab) -
     # axe-core blocks the page for so long that a refresh times out. Hidden tabs have none.
     page.add_init_script("Object.defineProperty(document, 'visibilityState', {value: 'hidden'})")
     refused = ("bridge.yaml:7 poll: unknown key; known here: interval",)
-    leading = page_scenes.with_overdue().known(refused=refused)
+    leading = page_scenes.with_overdue().bridge_state(refused=refused)
     for bridge_state in (leading, page_scenes.standing_by()):
         server.known = bridge_state
         page.goto(server.address)
@@ -44,7 +44,7 @@ def test_page_is_accessible_and_fits_a_phone(server: PageServer, tab: OpenTab) -
 
 
 def test_a_failed_version_reads_as_failed_with_its_whole_cause(server, tab):
-    server.known = page_scenes.failed().known()
+    server.known = page_scenes.failed().bridge_state()
     page = tab(viewport={"width": 920, "height": 700}).page
     page.goto(server.address)
     row = page.locator("#s-report_db_password")
@@ -58,7 +58,7 @@ def test_a_failed_version_reads_as_failed_with_its_whole_cause(server, tab):
 
 def test_search_filters_a_thousand_secrets_in_the_browser(server: PageServer, tab: OpenTab) -> None:
     """``expect`` is avoided here: it serializes the whole large page on every retry."""
-    server.known = page_scenes.many().known()
+    server.known = page_scenes.many().bridge_state()
     names = [secret.name for secret in server.known.desired.secrets]
     page = tab().page
     page.goto(server.address)
@@ -97,7 +97,7 @@ def test_search_filters_a_thousand_secrets_in_the_browser(server: PageServer, ta
 
 
 def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab: OpenTab) -> None:
-    server.known = page_scenes.rolling().known()
+    server.known = page_scenes.rolling().bridge_state()
     page = tab(viewport={"width": 1280, "height": 500}).page
     page.goto(server.address)
     expect(page.get_by_role("heading", level=1)).to_contain_text("12 of 13 secrets")
@@ -107,7 +107,7 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
     page.evaluate("window.scrollTo(0, 300); window.mark = 'the same document'")
     untouched = page.locator("#row-edge_ca_bundle").element_handle()
 
-    server.known = page_scenes.failed().known()
+    server.known = page_scenes.failed().bridge_state()
     page.evaluate(REFRESH)
     expect(page.get_by_role("heading", level=1)).to_contain_text("12 of 17 secrets")
     assert page.title().startswith("(3) 12 of 17")
@@ -122,7 +122,7 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
     page.get_by_role("searchbox").fill("shop")
     page.locator("#s-shop_db_password").focus()
     shown = page.evaluate(SHOWN)
-    server.known = page_scenes.fine().known()
+    server.known = page_scenes.fine().bridge_state()
     page.evaluate(REFRESH)
     expect(page.get_by_role("heading", level=1)).to_contain_text("All 12 secrets")
     expect(page.get_by_role("searchbox")).to_have_value("shop")
@@ -132,7 +132,7 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
 
 
 def test_alert_appears_when_the_bridge_stops_answering(server: PageServer, tab: OpenTab) -> None:
-    server.known = page_scenes.fine().known()
+    server.known = page_scenes.fine().bridge_state()
     browser_tab = tab()
     page = browser_tab.page
     page.goto(server.address)
@@ -151,7 +151,7 @@ def test_alert_appears_when_the_bridge_stops_answering(server: PageServer, tab: 
 
 
 def test_page_works_without_javascript(server: PageServer, tab: OpenTab) -> None:
-    server.known = page_scenes.many(60).known()
+    server.known = page_scenes.many(60).bridge_state()
     page = tab(java_script_enabled=False).page
     page.goto(server.address)
     page.locator("#q").fill("ledger_api_key")
@@ -175,7 +175,7 @@ def test_page_works_without_javascript(server: PageServer, tab: OpenTab) -> None
 
 def test_markup_in_a_server_message_is_shown_as_text(server: PageServer, tab: OpenTab) -> None:
     """A task's error may be anything; on the page it neither runs nor loads."""
-    bridge_state = page_scenes.failed().known()
+    bridge_state = page_scenes.failed().bridge_state()
     evil = (
         "<img src=//x.test/y onerror=\"document.title='run'\"><script>document.title='run'</script>"
     )

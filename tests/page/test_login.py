@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, HttpCredentials
 
-from tests.support.shown import TOKEN, Shown
+from tests.support.shown import TOKEN, ListeningHttpSink
 
 pytestmark = pytest.mark.delivery
 
@@ -17,7 +17,7 @@ def test_a_browser_asks_for_a_name_and_a_password(tmp_path: Path, browser: Brows
     """With both challenges in one header chromium would never ask."""
     file = tmp_path / "token"
     file.write_text(TOKEN)
-    shown = Shown(tmp_path)
+    shown = ListeningHttpSink(tmp_path)
     shown.configure(token_file=str(file))
     try:
         for password, status in ((TOKEN, 200), ("wrong", 401)):
@@ -27,4 +27,4 @@ def test_a_browser_asks_for_a_name_and_a_password(tmp_path: Path, browser: Brows
                 assert answer is not None
                 assert answer.status == status
     finally:
-        shown.outlet.close()
+        shown.sink.close()

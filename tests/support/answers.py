@@ -38,7 +38,7 @@ class Request:
     headers: dict[str, str]
 
 
-class Answers:
+class ScriptedServer:
     """The server.
 
     Attributes:
@@ -59,15 +59,15 @@ class Answers:
         self._server.shutdown()
         self._server.server_close()
 
-    def asked(self, part: str) -> list[Request]:
+    def requests_to(self, part: str) -> list[Request]:
         """Return the requests whose path contains ``part``."""
         return [request for request in self.requests if part in request.path]
 
 
 @contextmanager
-def answers() -> Iterator[Answers]:
+def answers() -> Iterator[ScriptedServer]:
     """Run a server."""
-    server = Answers()
+    server = ScriptedServer()
     try:
         yield server
     finally:
@@ -80,7 +80,7 @@ class _Server(ThreadingHTTPServer):
 
 
 class _Handler(BaseHTTPRequestHandler):
-    answers: Answers
+    answers: ScriptedServer
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_: object) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from tests.support.vault import Json, VaultServer
 
 _DEVICE = 'audit "file" "file" {{\n  options {{\n    file_path = "{file}"\n  }}\n}}\n'
@@ -28,4 +28,4 @@ class AuditedVault(VaultServer):
         """Return the entries of the requests between two times, in seconds since the epoch."""
         lines = self._file.read_text().rpartition("\n")[0].splitlines()
         entries = (entry for entry in map(json.loads, lines) if entry["type"] == "request")
-        return [entry for entry in entries if since <= moment(entry.get("time", "")) < until]
+        return [entry for entry in entries if since <= parse_seconds(entry.get("time", "")) < until]

@@ -19,7 +19,7 @@ import requests
 
 from tests.support.clients import HOST, AmqpClient, Client, LdapClient, MysqlClient, RedisClient
 from tests.support.isolation import PATH
-from tests.support.lab import ALONE
+from tests.support.lab import OWN_PID_NAMESPACE
 from tests.support.processes import Server, free_port
 
 
@@ -163,7 +163,7 @@ class RabbitMq(Backend):
             "ERL_EPMD_ADDRESS": HOST,
             "ERL_EPMD_PORT": str(free_port()),
         }
-        return [*ALONE, self.program]  # Erlang starts a daemon, which must exit with it
+        return [*OWN_PID_NAMESPACE, self.program]  # Erlang starts a daemon, which must exit with it
 
     def _serves(self) -> bool:
         with requests.Session() as http:

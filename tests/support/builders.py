@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -27,15 +27,15 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Fate, GenerationView, lease_labels
-from bridge.model.swarm.service import Kind, Reference, Service, Task
+from bridge.model.stored.leased import GenerationView, LookupResult, lease_labels
+from bridge.model.swarm.service import Reference, Service, ServiceMode, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Life, RoleDocument, Unreadable
 from bridge.model.versions.labels import GOOD, NO_TASK, labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity, Source
-from bridge.report.status.messages import words_of
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
+from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 
@@ -43,7 +43,7 @@ _A = TypeVar("_A")
 
 NOW = 1_800_000_000.0
 PATH = KvPath("", "secret", "apps/db")
-BORN = "2026-11-01T00:00:00Z"
+PATH_CREATED = "2026-11-01T00:00:00Z"
 
 
 def created(version: int) -> str:
@@ -51,12 +51,12 @@ def created(version: int) -> str:
     return f"2026-11-{version + 1:02d}T00:00:00.5Z"
 
 
-def identity(version: int, path: KvPath = PATH, born: str = BORN) -> Identity:
+def identity(version: int, path: KvPath = PATH, born: str = PATH_CREATED) -> Identity:
     """Return the identity of a version."""
     return Identity(path, born, version, created(version))
 
 
-def document(current: int, born: str = BORN, **changes: Any) -> KvDocument:
+def document(current: int, born: str = PATH_CREATED, **changes: Any) -> KvDocument:
     """Return metadata with versions 1 to ``current``; ``changes`` apply to the current one."""
     versions = {n: KvVersion(created(n)) for n in range(1, current + 1)}
     if current:
@@ -72,7 +72,7 @@ def secret_of(
     instance: str = "default",
     labels: Mapping[str, str] | None = None,
     docker_name: str = "",
-    born: str = BORN,
+    born: str = PATH_CREATED,
     age: float = 1e6,
 ) -> DockerSecret:
     """Return the Docker secret that mirrors a version, with further labels."""
@@ -83,7 +83,7 @@ def secret_of(
     )
 
 
-def foreign(name: str) -> DockerSecret:
+def unmanaged_secret(name: str) -> DockerSecret:
     """Return a Docker secret that no bridge made."""
     return DockerSecret(f"id-{name}", name, NOW - 1e6)
 
@@ -100,7 +100,7 @@ def service_of(name: str, *docker_names: str, **changes: Any) -> Service:
         id=f"id-{name}",
         name=name,
         index=10,
-        kind=Kind.REPLICATED,
+        kind=ServiceMode.REPLICATED,
         references=references,
         previous=None,
         desired_tasks=1,
@@ -191,7 +191,7 @@ def after(
     """Decide on the same world at each of the times; return the last plan, and its memory."""
     plan = decide(desired, world, memory, NOW)
     for second in seconds:
-        memory = remember(desired, memory, world, (), NOW + second - 1e-6)
+        memory = next_memory(desired, memory, world, (), NOW + second - 1e-6)
         plan = decide(desired, world, memory, NOW + second)
     return plan, memory
 
@@ -199,7 +199,7 @@ def after(
 # --- Leased credentials --------------------------------------------------------------------------
 
 ROLE = DatabaseRole("", "database", "shop")
-LIVES = RoleDocument(600.0, 6000.0)
+ROLE_TTLS = RoleDocument(600.0, 6000.0)
 """The role's TTLs: a renewal every five minutes, a new generation after 4000 s."""
 
 
@@ -217,7 +217,7 @@ def leased(
     )
 
 
-def minted(reason: Reason, why: str = "w") -> MintGeneration:
+def second_generation_action(reason: Reason, why: str = "w") -> MintGeneration:
     """Return the action that issues the second generation."""
     return MintGeneration(
         secret="db",
@@ -241,7 +241,7 @@ def generation_secret(
     age: float = 100.0,
 ) -> DockerSecret:
     """Return the Docker secret of a generation, by default a good one."""
-    named = Identity(role, ONE_LIFE, number, timestamp(NOW - age))
+    named = Identity(role, ROLE_PATH_CREATED, number, timestamp(NOW - age))
     base_labels = labels_of("default", name, named)
     base_labels |= lease_labels(
         f"{role.lease_prefix}{name}-{number}", f"accessor-{name}-{number}", "shop"
@@ -265,7 +265,9 @@ def custody(age: float = 100.0, **changes: Any) -> Life:
     return replace(Life(started=NOW - age, ends=NOW + 1e6, granted=1e6, renewed=True), **changes)
 
 
-def seen(lease: Fate | None = None, token: Fate | None = None, at: float = NOW) -> GenerationView:
+def seen(
+    lease: LookupResult | None = None, token: LookupResult | None = None, at: float = NOW
+) -> GenerationView:
     """Return an observation of a generation, by default a valid one."""
     return GenerationView(at, lease or life(), token or custody())
 
@@ -275,7 +277,7 @@ def leased_world(
     services: Iterable[Service] = (),
     views: Mapping[str, GenerationView] | None = None,
     *,
-    lives: RoleDocument | Unreadable | Mapping[Any, Any] = LIVES,
+    lives: RoleDocument | Unreadable | Mapping[Any, Any] = ROLE_TTLS,
     at: float = NOW,
     **more: Any,
 ) -> World:
@@ -290,7 +292,7 @@ def leased_world(
 
 def shown(plan: Plan) -> str:
     """Return the messages and the next steps that ``status`` prints."""
-    return "\n".join(words_of(*plan.conditions, holds=plan.holds))
+    return "\n".join(message_and_step_lines(*plan.conditions, holds=plan.holds))
 
 
 def actions_of(plan: Plan, kind: type[_A]) -> list[_A]:
@@ -307,7 +309,7 @@ def without_gap_marks(plan: Plan) -> Plan:
     return replace(plan, chains=tuple(c for c in plan.chains if not all(map(is_gap_mark, c))))
 
 
-def tended(plan: Plan) -> dict[str, list[str]]:
+def lease_steps(plan: Plan) -> dict[str, list[str]]:
     """Return a plan's renewals and revocations of leases and custody tokens, by Docker name."""
     steps: dict[str, list[str]] = {}
     for action in actions_of(plan, TendGeneration):

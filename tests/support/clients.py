@@ -10,7 +10,7 @@ from contextlib import closing
 
 import pymysql
 
-from tests.support.processes import PATIENCE
+from tests.support.processes import WAIT_TIMEOUT
 
 HOST = "127.0.0.1"
 
@@ -81,7 +81,7 @@ class MysqlClient(Client):
 
 class _SocketClient(Client):
     def __init__(self, port: int) -> None:
-        self._socket = socket.create_connection((HOST, port), PATIENCE)
+        self._socket = socket.create_connection((HOST, port), WAIT_TIMEOUT)
 
     def close(self) -> None:
         self._socket.close()

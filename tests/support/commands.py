@@ -12,7 +12,7 @@ from bridge.cli import cli
 from bridge.cli.shared import Options
 from bridge.config import Configuration
 from bridge.errors import BridgeError
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.operate import follow  # noqa: F401 - imported before `Swarm` is patched
 from bridge.operate.fresh_read import read_through_leader
 from bridge.operate.requests import Operator
@@ -25,17 +25,19 @@ def at_rest(settings, seconds=30.0):
 
 def _holder(bench, *_):
     seen = bench.plan.seen if bench.plan else {}
-    return Holder(id="1", host="m1", process="", configuration="", at=bench.clock.text, seen=seen)
+    return LeaderLeaseHolder(
+        id="1", host="m1", process="", configuration="", at=bench.clock.text, seen=seen
+    )
 
 
 def read_by_leader(bench, secrets):
-    with patch("bridge.operate.fresh_read.holder_of", partial(_holder, bench)):
+    with patch("bridge.operate.fresh_read.read_lease_holder", partial(_holder, bench)):
         return read_through_leader(
             bench.swarm, "default", bench.clock, secrets, sleep=lambda _: bench.seconds_pass(1)
         )
 
 
-def operator_beside(bench):
+def local_operator(bench):
     read_vault = partial(read_by_leader, bench)
     return Operator(bench.swarm, bench.desired, clock=bench.clock, read_vault=read_vault)
 
@@ -54,14 +56,14 @@ def run_command(bench, line, then=lambda: None):
         bench.seconds_pass(1)
 
     configuration = Configuration(bench.desired, bench.settings)
-    operator = operator_beside(bench)
+    operator = local_operator(bench)
     with (
         patch.object(Options, "load", return_value=configuration),
         patch.object(Options, "screen"),
         patch.object(bench.swarm, "close", create=True),
         patch("bridge.servers.swarm.Swarm", return_value=bench.swarm),
         patch("bridge.operate.requests.Operator", return_value=operator),
-        patch("bridge.operate.follow.holder_of", partial(_holder, bench)),
+        patch("bridge.operate.follow.read_lease_holder", partial(_holder, bench)),
         patch("bridge.operate.follow.Clock", return_value=bench.clock),
         patch("bridge.operate.follow.time", SimpleNamespace(sleep=sleep)),
     ):

@@ -70,7 +70,7 @@ class ForkedProcess:
                     self.returncode = int(self._answer())
         return self.returncode
 
-    def wait_beside(self, other: socket.socket) -> None:
+    def wait_for_exit_or_socket(self, other: socket.socket) -> None:
         """Wait until the process exits, or until a socket becomes readable."""
         select.select([self._answers, other.fileno()], [], [])
 
@@ -205,7 +205,7 @@ class ForkCommand:
     @staticmethod
     def _follow(call: socket.socket, bridge: ForkedProcess) -> None:
         with call:
-            bridge.wait_beside(call)
+            bridge.wait_for_exit_or_socket(call)
             code = bridge.poll()
             if code is None:
                 bridge.kill()

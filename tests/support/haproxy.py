@@ -6,8 +6,8 @@ import socket
 from collections.abc import Collection
 from pathlib import Path
 
-from bridge.model.swarm.engine_rights import RIGHTS, Right
-from bridge.report.policy.engine import QUIET, haproxy
+from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
+from bridge.report.policy.engine import SILENCE_READS_RULE, haproxy_config
 from tests.support.processes import Server
 from tests.support.requirements import HAPROXY
 
@@ -26,13 +26,15 @@ class FilteringProxy:
         self,
         folder: Path,
         engine: str,
-        without: Collection[Right] = (),
-        more: Collection[Right] = (),
+        without: Collection[EngineRight] = (),
+        more: Collection[EngineRight] = (),
     ) -> None:
         folder.mkdir()
         listen = folder / "engine.sock"
         self.address = f"unix://{listen}"
-        rules = haproxy(str(listen), engine.removeprefix("unix://")).replace(QUIET, "")
+        rules = haproxy_config(str(listen), engine.removeprefix("unix://")).replace(
+            SILENCE_READS_RULE, ""
+        )
         for right in RIGHTS:
             rule = f"http-request allow if {{ method {right.method} }}"
             rule += f" {{ pathq -m reg '{right.pattern}' }}"

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.lab import Json, Lab
-from tests.support.processes import PATIENCE, eventually
+from tests.support.processes import WAIT_TIMEOUT, eventually
 from tests.support.swarm import PrivateSwarm
 
 Files = Mapping[str, str]
@@ -72,7 +72,11 @@ class Holders:
         self._replicas = replicas
         (self.gate / "failed").mkdir(parents=True)
         gate = {"Type": "bind", "Source": str(self.gate), "Target": GATE}
-        fields = {"command": ["sh", "-c", _TASK], "StopGracePeriod": int(PATIENCE * 1e9), **more}
+        fields = {
+            "command": ["sh", "-c", _TASK],
+            "StopGracePeriod": int(WAIT_TIMEOUT * 1e9),
+            **more,
+        }
         fields["Mounts"] = [gate, *more.get("Mounts", ())]
         lab.service("api", replicas=replicas, **fields)
 

@@ -26,7 +26,7 @@ from bridge.runtime import logs
 from tests.support.forks import ForkedProcess, ForkServer
 from tests.support.guard import GuardProcess
 from tests.support.log_lines import must_be_log_lines
-from tests.support.processes import PATIENCE, eventually
+from tests.support.processes import WAIT_TIMEOUT, eventually
 from tests.support.proxy import Proxy
 from tests.support.swarm import Engine
 from tests.support.terminal import Terminal, terminal
@@ -40,7 +40,7 @@ _RUN = uuid.uuid4().hex[:4]
 FORKS = ForkServer()
 """Starts the bridges of this process."""
 
-ALONE = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
+OWN_PID_NAMESPACE = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
 """Starts a bridge in its own PID namespace, so that others cannot see that it has exited."""
 
 _numbers = itertools.count(1)
@@ -85,14 +85,14 @@ class Lab:
         self.token_file.write_text(vault.token)
         logs.configure(self._outputs[0])
 
-    def said(self) -> str:
+    def loop_log(self) -> str:
         """Return the log of the loops in this process."""
         return self._outputs[0].getvalue()
 
     def last_lines(self) -> list[tuple[str, str]]:
         """Return the tail of its bridges' logs and the state of its services, with titles."""
         texts = {log.name: log.read_text(errors="replace") for log in self._logs if log.exists()}
-        texts["loops"] = self.said()
+        texts["loops"] = self.loop_log()
         texts["commands"] = "".join(stream.getvalue() for stream in self._outputs[1:])
         with suppress(OSError):  # the test may have stopped the engine
             texts |= self.swarm.describe(self.prefix)
@@ -182,7 +182,7 @@ class Lab:
         """Set keys of a secret that is in the configuration."""
         self._secrets[self.name(name)].update(keys)
 
-    def without(self, name: str) -> None:
+    def remove_from_config(self, name: str) -> None:
         """Take a secret out of the configuration."""
         del self._secrets[self.name(name)]
 
@@ -262,7 +262,7 @@ class Lab:
         finally:
             loop.close()
 
-    def sync(self, seconds: float = PATIENCE) -> Plan:
+    def sync(self, seconds: float = WAIT_TIMEOUT) -> Plan:
         """Run cycles in this process until nothing is left to do; return the last plan."""
         with self.loop() as loop:
             plan, finished = loop.sync(seconds)
@@ -286,7 +286,7 @@ class Lab:
         with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
             process = FORKS.fork(self._arguments(*arguments), self.environ(**environ), out, err)
             try:
-                process.wait(2 * PATIENCE)
+                process.wait(2 * WAIT_TIMEOUT)
             finally:
                 process.kill()
             for file in (out, err):
@@ -437,13 +437,13 @@ class BridgeProcess:
                 self._lines.append(json.loads(line))
         return [line for line in self._lines if not event or line.get("event") == event]
 
-    def wait_for(self, event: str, seconds: float = PATIENCE, **fields: Any) -> None:
+    def wait_for(self, event: str, seconds: float = WAIT_TIMEOUT, **fields: Any) -> None:
         """Wait for a line of the log."""
         eventually(
             lambda: any(fields.items() <= line.items() for line in self.lines(event)), seconds
         )
 
-    def wait(self, seconds: float = PATIENCE) -> int:
+    def wait(self, seconds: float = WAIT_TIMEOUT) -> int:
         """Wait for its exit; return the exit code."""
         return self.process.wait(seconds)
 

@@ -14,7 +14,7 @@ from tests.support.processes import eventually
 PATH = "db"
 """The KV path that a pipeline writes."""
 
-ASKS = "rotate/db"
+ROTATE_ON_PATH = "rotate/db"
 """The KV path whose new versions ask for rotations."""
 
 
@@ -60,7 +60,7 @@ class LeasedDatabase:
         self.database = database
         self.mount = f"approle-{lab.prefix}x"
         self._role_id, self._secret_id = lab.folder / "role_id", lab.folder / "secret_id"
-        lab.vault.write(lab.mount, ASKS, why="it begins")
+        lab.vault.write(lab.mount, ROTATE_ON_PATH, why="it begins")
         for role in static:
             database.static_role(role)
         if not static:
@@ -102,7 +102,7 @@ class LeasedDatabase:
             else {"mount": database.mount, "role": "app"},
             lease={
                 "grace": "1s",
-                "rotate_on": {"mount": lab.mount, "path": ASKS},
+                "rotate_on": {"mount": lab.mount, "path": ROTATE_ON_PATH},
                 **(lease or {}),
             },
             **more,
@@ -192,7 +192,7 @@ class LeasedDatabase:
 
     def can_login(self, credential: tuple[str, str]) -> bool:
         """Return whether a credential is valid."""
-        return not self.postgres.can_login(*credential, database=self.database.name)
+        return not self.postgres.login_error(*credential, database=self.database.name)
 
     def users(self) -> set[str]:
         """Return the role's existing database users."""
@@ -222,7 +222,7 @@ class LeasedDatabase:
 
     def ask(self) -> None:
         """Request a rotation through ``rotate_on``."""
-        self.lab.vault.write(self.lab.mount, ASKS, why="somebody asked")
+        self.lab.vault.write(self.lab.mount, ROTATE_ON_PATH, why="somebody asked")
 
     def move_to(self, role: str) -> None:
         """Create another role, configure it, and write the policies again."""
@@ -254,7 +254,7 @@ class LeasedDatabase:
         vault.write(self.lab.mount, PATH, **fields)
         return fields
 
-    def first(self) -> None:
+    def issue_first_generation(self) -> None:
         """Issue the first generation, before there is any service.
 
         Nobody renews its lease until a bridge runs: for one of a few seconds use ``start``.

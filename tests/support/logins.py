@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from tests.support import application
 from tests.support.lab import Lab
 from tests.support.postgres import Postgres
-from tests.support.processes import PATIENCE, eventually
+from tests.support.processes import WAIT_TIMEOUT, eventually
 
 _NANO = 1_000_000_000
 _RESULTS = "/results"
@@ -153,7 +153,7 @@ class LoginLoad:
         """Return the users that have logged in."""
         return {login.user for login in self.logins() if login.kind == "ok"}
 
-    def wait_for(self, number: int, seconds: float = PATIENCE) -> None:
+    def wait_for(self, number: int, seconds: float = WAIT_TIMEOUT) -> None:
         """Wait for ``number`` successful logins."""
         eventually(lambda: self.totals().ok >= number, seconds)
 

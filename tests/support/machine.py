@@ -80,7 +80,7 @@ mount --bind "$5" run/docker.sock
 """
 
 
-def hindrance() -> str:
+def why_machine_cannot_run() -> str:
     """Return why such a machine cannot run here; empty if it can."""
     if os.geteuid() != 0 or not _SYSTEMD.exists():
         return "needs root, and systemd's own files"

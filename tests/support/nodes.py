@@ -18,7 +18,7 @@ import docker
 import requests
 
 from tests.support.isolation import PATH, EngineServer
-from tests.support.processes import PATIENCE, Server, eventually
+from tests.support.processes import WAIT_TIMEOUT, Server, eventually
 from tests.support.swarm import Engine
 
 Json = dict[str, Any]
@@ -47,7 +47,7 @@ ip route add default via 10.123.0.254
 exec "$@"
 """
 
-ELECTION = PATIENCE
+ELECTION = WAIT_TIMEOUT
 """Seconds in which a swarm that can have a leader has one."""
 
 _ENGINE_ERRORS = (docker.errors.DockerException, requests.exceptions.RequestException)
@@ -83,7 +83,7 @@ class NodeEngine(Engine):
         eventually(answered, ELECTION)
         return answer[0]
 
-    def beside(self, task: Json) -> Engine:
+    def engine_of_task(self, task: Json) -> Engine:
         """Return the engine that a task runs on."""
         node = self.call("GET", f"/nodes/{task['NodeID']}")
         return self._nodes.engine(node["Description"]["Hostname"])
@@ -241,7 +241,7 @@ class MultiNodeSwarm:
         self._in_switch("ip", "link", "set", node, "up").check_returncode()
         self._away.discard(node)
 
-    def mend(self) -> None:
+    def restore_all_nodes(self) -> None:
         """Bring every node back, let it take tasks, and wait until the swarm sees that."""
         self._start([node for node in self.names if node not in self._servers])
         for node in tuple(self._away):

@@ -84,7 +84,7 @@ class OneService(Promises):
         return [self._values(held_by(task)) for task in self.running(self.api)]
 
     def version(self, number, name="db"):
-        versions = self.look().mirrors_of("default", name)
+        versions = self.look().versions_of("default", name)
         return next(each for each in versions if each.identity.version == number)
 
     def status(self):

@@ -13,17 +13,17 @@ from bridge.decide.cycle import decide
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.reporting.vitals import Vitals
+from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
-from bridge.model.swarm.service import Kind, Reference, Service, Task, UpdateState
+from bridge.model.swarm.service import Reference, Service, ServiceMode, Task, UpdateState
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
@@ -39,7 +39,7 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import (
     ACCESSOR,
-    ENDED,
+    EXPIRED_OR_REVOKED,
     GOOD,
     LEASE,
     ROLE,
@@ -48,15 +48,15 @@ from bridge.model.versions.labels import (
     USER,
     labels_of,
 )
-from bridge.model.versions.source import ONE_LIFE, Identity, Source
-from bridge.report.http.answers import Known
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
+from bridge.report.http.answers import BridgeState
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 
 NOW = 1_800_000_000.0
 MINUTE, HOUR, DAY = 60.0, 3600.0, 86400.0
-BORN = timestamp(NOW - 400 * DAY)
+PATH_CREATED = timestamp(NOW - 400 * DAY)
 LEASE_ID, ACCESSOR_ID = "canary-lease-id", "canary-accessor"
 """Canaries: the page must never show them."""
 
@@ -72,10 +72,10 @@ SETTINGS = Settings(
 SEALED = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)
 
 
-def holder(host: str) -> Holder:
+def holder(host: str) -> LeaderLeaseHolder:
     """Return the bridge that leads, on a host."""
     at = timestamp(NOW)
-    return Holder(id="1", host=host, process="", configuration="", at=at)
+    return LeaderLeaseHolder(id="1", host=host, process="", configuration="", at=at)
 
 
 @dataclass
@@ -97,7 +97,7 @@ class Scene:
             instance="production", secrets=tuple(self.secrets), rollout=Rollout(bake=30.0)
         )
 
-    def known(self, query: str = "", **more: Any) -> Known:
+    def bridge_state(self, query: str = "", **more: Any) -> BridgeState:
         """Return the page's input for a leader that has just run a cycle on this scene.
 
         Args:
@@ -113,11 +113,11 @@ class Scene:
         world = World(VaultView(as_of=NOW - 3, paths=self.paths, generations=self.views), swarm)
         plan = decide(self.desired, world, Memory(), NOW)
         report = CycleReport(at=NOW, took=0.1, world=world, plan=plan, holder=holder("manager-1"))
-        known = Known(
+        known = BridgeState(
             now=NOW,
             desired=self.desired,
             settings=SETTINGS,
-            vitals=Vitals(at=0.0, cycles=9, vault=""),
+            vitals=HeartbeatRecord(at=0.0, cycles=9, vault=""),
             age=1.0,
             report=report,
             seen=report,
@@ -153,7 +153,7 @@ class Scene:
         versions = {
             n: KvVersion(at, created_by=(("actor", WRITER),)) for n, at in created_at.items()
         }
-        self.paths[path] = document or KvDocument(BORN, current, versions)
+        self.paths[path] = document or KvDocument(PATH_CREATED, current, versions)
         self._add_secret(
             DesiredSecret(
                 name=name, source=path, content=Content(format=Format.RAW, field="value")
@@ -166,7 +166,7 @@ class Scene:
             own = {GOOD: timestamp(created + 95)} | self._records(services, created)
             if number < top:
                 own |= {UNUSED: timestamp(created + every + 100)}
-            identity = Identity(path, BORN, number, created_at[number])
+            identity = Identity(path, PATH_CREATED, number, created_at[number])
             self._add_version(
                 name, identity, created + 4, own | dict((labels or {}).get(number, {}))
             )
@@ -193,10 +193,10 @@ class Scene:
             own |= self._records(services, created)
             if number < generation:
                 own |= {
-                    ENDED: timestamp(NOW - 6 * DAY + 190),
+                    EXPIRED_OR_REVOKED: timestamp(NOW - 6 * DAY + 190),
                     UNUSED: timestamp(NOW - 6 * DAY + 90),
                 }
-            identity = Identity(source, ONE_LIFE, number, timestamp(created))
+            identity = Identity(source, ROLE_PATH_CREATED, number, timestamp(created))
             self._add_version(name, identity, created + 1, own)
         lease = Life(started=NOW - 6 * DAY, ends=NOW + left, granted=HOUR, renewed=True)
         token = Life(
@@ -223,7 +223,9 @@ class Scene:
             DesiredSecret(name=name, source=source, content=Content(format=Format.JSON)), services
         )
         own = {ROLE: f"{name}_a", GOOD: timestamp(NOW - 9 * DAY + 60)}
-        self._add_version(name, Identity(source, ONE_LIFE, 3, rotated), NOW - 9 * DAY + 1, own)
+        self._add_version(
+            name, Identity(source, ROLE_PATH_CREATED, 3, rotated), NOW - 9 * DAY + 1, own
+        )
         for service in services:
             self._add_reference(service, f"{name}_v3", name)
 
@@ -294,7 +296,7 @@ class Scene:
                 id=f"id-{service}",
                 name=service,
                 index=10,
-                kind=Kind.REPLICATED,
+                kind=ServiceMode.REPLICATED,
                 references=(),
                 previous=None,
                 desired_tasks=4 if service.endswith("api") else 2,
@@ -366,14 +368,17 @@ def failed() -> Scene:
     """Return secrets of which some failed, are held, or are paused."""
     scene = rolling()
     error = "Swarm rolled the service back; a task reported: task: non-zero exit (1)"
-    mark = Quarantine(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene.kv(
         "report_db_password",
         "report_worker",
         current=5,
         age=10 * MINUTE,
         mirrored=5,
-        labels={5: {GOOD: "", aside_label("id-report_worker"): mark.write()}, 4: {UNUSED: ""}},
+        labels={
+            5: {GOOD: "", quarantine_label_name("id-report_worker"): mark.write()},
+            4: {UNUSED: ""},
+        },
     )
     former = scene.services["report_worker"]
     old = tuple(
@@ -445,31 +450,31 @@ def empty() -> Scene:
     return Scene()
 
 
-def starting() -> Known:
+def starting() -> BridgeState:
     """Return the page's input for a bridge that has just started."""
-    known = fine().known(report=None, seen=None)
-    return replace(known, vitals=Vitals(at=0.0))
+    known = fine().bridge_state(report=None, seen=None)
+    return replace(known, vitals=HeartbeatRecord(at=0.0))
 
 
-def standing_by() -> Known:
+def standing_by() -> BridgeState:
     """Return the page's input for a standby."""
     report = CycleReport(at=NOW, took=0.1, leader="manager-2", holder=holder("manager-2"))
-    known = fine().known(report=report, seen=None)
-    return replace(known, vitals=Vitals(at=0.0, cycles=9, leader="manager-2"))
+    known = fine().bridge_state(report=report, seen=None)
+    return replace(known, vitals=HeartbeatRecord(at=0.0, cycles=9, leader="manager-2"))
 
 
-def unfit() -> Known:
+def unfit() -> BridgeState:
     """Return the page's input for a bridge whose credential Vault refuses."""
     known = standing_by()
     return replace(known, vitals=replace(known.vitals, unfit="its credential cannot be used"))
 
 
-def without_swarm(*, seen: bool = True) -> Known:
+def without_swarm(*, seen: bool = True) -> BridgeState:
     """Return the page's input without a swarm; ``seen`` is whether it was reached before."""
-    known = fine().known()
+    known = fine().bridge_state()
     trouble = "the swarm gives no answer: connection refused"
     report = CycleReport(at=NOW, took=0.1, trouble=trouble)
-    vitals = Vitals(at=0.0, cycles=9 if seen else 0, trouble=trouble)
+    vitals = HeartbeatRecord(at=0.0, cycles=9 if seen else 0, trouble=trouble)
     return replace(
         known, now=NOW + 3 * MINUTE, report=report, seen=known.seen if seen else None, vitals=vitals
     )

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from bridge.report.http.answers import Known
+from bridge.report.http.answers import BridgeState
 from bridge.report.page.render import status_page
 
 
@@ -21,7 +21,7 @@ class PageServer:
 
     def __init__(self, address: str) -> None:
         self.address = address
-        self.known: Known | None = None
+        self.known: BridgeState | None = None
 
 
 @contextmanager
@@ -39,7 +39,7 @@ def serving() -> Iterator[PageServer]:
         thread.join()
 
 
-def _handler(get_state: Callable[[], Known | None]) -> type[BaseHTTPRequestHandler]:
+def _handler(get_state: Callable[[], BridgeState | None]) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             path, _, query = self.path.partition("?")

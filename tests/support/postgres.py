@@ -121,7 +121,7 @@ class Postgres:
 
     def serves(self) -> bool:
         """Return whether it lets the superuser in."""
-        return not self.can_login(_USER, self._password)
+        return not self.login_error(_USER, self._password)
 
     def execute(
         self, query: LiteralString | Composed, *args: Any, database: str = "postgres"
@@ -137,7 +137,7 @@ class Postgres:
         with self._connect(database) as connection:
             return connection.execute(query, args or None).fetchall()
 
-    def can_login(self, user: str, password: str, database: str = "postgres") -> str:
+    def login_error(self, user: str, password: str, database: str = "postgres") -> str:
         """Log in; return why not.
 
         Returns:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-PATIENCE = 300.0
+WAIT_TIMEOUT = 300.0
 """Timeout of a wait, in seconds: long enough that only a hang reaches it, on any machine.
 
 A whole test may take longer; see pytest's timeout.
@@ -20,7 +20,7 @@ A whole test may take longer; see pytest's timeout.
 
 _LONGEST_PAUSE = 0.2
 
-ENDS_WITH_US = ("setpriv", "--pdeathsig", "KILL", "--") if shutil.which("setpriv") else ()
+DIES_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL", "--") if shutil.which("setpriv") else ()
 """Command prefix that kills the child with us; empty without util-linux, for the demo."""
 
 RARELY_COLLECTED = {"GOGC": "400"}
@@ -67,7 +67,7 @@ class Server:
         self.name = Path(command[0]).name
         with log.open("ab") as output:
             self.process = subprocess.Popen(
-                [*ENDS_WITH_US, *command],
+                [*DIES_WITH_PARENT, *command],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -80,7 +80,7 @@ class Server:
         """Whether it has not ended."""
         return self.process.poll() is None
 
-    def wait_until(self, ready: Callable[[], bool], seconds: float = PATIENCE) -> None:
+    def wait_until(self, ready: Callable[[], bool], seconds: float = WAIT_TIMEOUT) -> None:
         """Wait until it is ready; else raise ``DidNotStart`` with the tail of its log."""
         with suppress(TimeoutError):
             eventually(lambda: not self.runs or ready(), seconds)
@@ -97,7 +97,7 @@ class Server:
         self.process.wait(30)
 
 
-def eventually(check: Callable[[], bool], seconds: float = PATIENCE) -> None:
+def eventually(check: Callable[[], bool], seconds: float = WAIT_TIMEOUT) -> None:
     """Poll until a condition holds; raises ``TimeoutError``.
 
     The interval grows, since polling costs processor time too.

@@ -99,7 +99,7 @@ class Prometheus:
             )
         )
 
-    def wait_until_over(self, alert: str) -> None:
+    def wait_until_resolved(self, alert: str) -> None:
         """Wait until an alert does not fire any more."""
         eventually(lambda: not self.firing(alert))
 

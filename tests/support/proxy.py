@@ -77,7 +77,7 @@ class Answer(Exception):
 Hook = Callable[[Exchange, Phase], None]
 
 
-def no_trouble(_exchange: Exchange, _phase: Phase) -> None:
+def pass_through(_exchange: Exchange, _phase: Phase) -> None:
     """Let everything pass."""
 
 
@@ -91,7 +91,7 @@ class Proxy:
 
     def __init__(self, upstream: str, folder: Path) -> None:
         self.exchanges: list[Exchange] = []
-        self.hook: Hook = no_trouble
+        self.hook: Hook = pass_through
         self._upstream = upstream
         self._streams: set[http.client.HTTPConnection] = set()
         self._server: socketserver.BaseServer

@@ -13,10 +13,10 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reporting.vitals import Vitals
+from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.operate.requests import Operator
-from bridge.report.http.answers import Known
-from bridge.report.metrics.states import states
+from bridge.report.http.answers import BridgeState
+from bridge.report.metrics.states import state_metrics
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
@@ -56,11 +56,11 @@ class QuickService(Bench):
         """The input of the HTTP server's answers."""
         now = self.clock()
         report = CycleReport(at=now, took=0.1, world=self.former, plan=self.plan)
-        return Known(
+        return BridgeState(
             now=now,
             desired=self.desired,
             settings=self.settings,
-            vitals=Vitals(at=0.0, cycles=1),
+            vitals=HeartbeatRecord(at=0.0, cycles=1),
             age=1.0,
             report=report,
             seen=report,
@@ -68,7 +68,7 @@ class QuickService(Bench):
 
     def series(self, name):
         """Return the labels of each sample of a gauge."""
-        gauges = {gauge.name: gauge for gauge in states(self.served, self.served.report, {})}
+        gauges = {gauge.name: gauge for gauge in state_metrics(self.served, self.served.report, {})}
         return [sample.labels for sample in gauges[f"vault_bridge_{name}"].samples]
 
     def until(self, has_happened, seconds=90):

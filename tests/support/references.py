@@ -59,7 +59,7 @@ _FILES = st.lists(
 CASES = st.builds(Case, _REFERENCES.map(tuple), _FILES.map(tuple))
 
 
-def judge(case: Case, after: tuple[Reference, ...], *, held: bool) -> None:
+def assert_changed_as_configured(case: Case, after: tuple[Reference, ...], *, held: bool) -> None:
     """Assert that a service was changed as configured, and in no other way (I2, I3).
 
     Args:

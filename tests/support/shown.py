@@ -12,7 +12,7 @@ from typing import Any
 
 from bridge.config import Configuration, load
 from bridge.health.heartbeat import Heartbeat
-from bridge.publish.web import Web
+from bridge.publish.web import HttpSink
 from tests.support.processes import eventually, free_port
 
 TOKEN = "canary-token-of-the-http-server"
@@ -31,19 +31,19 @@ class _Log:
         return [fields for logged, fields in self.lines if logged == event]
 
 
-class Shown:
+class ListeningHttpSink:
     """A listening HTTP sink, and its configuration."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.log = _Log()
-        self.pulse = Heartbeat()
+        self.heartbeat = Heartbeat()
         self.port = free_port()
-        self.outlet = Web(self.pulse, self.log)
+        self.sink = HttpSink(self.heartbeat, self.log)
 
     def configure(self, **http: str) -> None:
         """Apply a configuration with these keys of ``http``, and wait until it listens."""
-        self.outlet.configure(self.configuration(listen=f":{self.port}", **http))
+        self.sink.configure(self.configuration(listen=f":{self.port}", **http))
         self.wait()
 
     def configuration(self, **http: str) -> Configuration:

@@ -193,7 +193,7 @@ class BridgeStack:
         containers: list[Json] = []
         for task in self._swarm.tasks(f"{self.name}_{service}"):
             container = task["Status"]["ContainerStatus"]["ContainerID"]
-            engine = self._swarm.beside(task)
+            engine = self._swarm.engine_of_task(task)
             with suppress(NotFound):  # it may end at any time
                 containers.append(engine.call("GET", f"/containers/{container}/json"))
                 self._engines[container] = engine

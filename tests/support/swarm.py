@@ -318,7 +318,7 @@ class Engine:
         under load with exit code 0). So a command without output is run again.
         """
         container = task["Status"]["ContainerStatus"]["ContainerID"]
-        api = self.beside(task).api
+        api = self.engine_of_task(task).api
         printed = ""
         for _ in range(_TRIES):
             try:
@@ -332,7 +332,7 @@ class Engine:
                 break
         return printed
 
-    def beside(self, task: Json) -> Engine:
+    def engine_of_task(self, task: Json) -> Engine:
         """Return the engine that a task runs on; with a single node, this one."""
         return self
 

@@ -11,8 +11,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
-from bridge.decide.versions.prune import prune
+from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.versions.prune import plan_pruning
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import Desired, Grant, Tree
 from bridge.model.cycle.actions import RollService, TendGeneration
@@ -25,9 +25,9 @@ from bridge.model.versions.documents import PathList
 from bridge.model.versions.labels import GOOD, UNUSED
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
-    LIVES,
     NOW,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     desired_of,
     document,
@@ -101,7 +101,7 @@ def leased_swarm(count: int) -> tuple[Desired, World]:
         leased(f"web{number - number % 2}", name=f"s{number}", role=role)
         for number, role in enumerate(roles)
     ]
-    lives = dict.fromkeys(roles, LIVES)
+    lives = dict.fromkeys(roles, ROLE_TTLS)
     return desired_of(secrets=wanted_of), leased_world(secrets, services, lives=lives)
 
 
@@ -174,7 +174,7 @@ def cost(build: _Build, count: int, step: _Step) -> int:
     # Versions that an earlier test keeps alive would spare the small swarm all its parsing.
     secret_version._CACHE.clear()  # noqa: SLF001
     desired, world = build(count)
-    memory = remember(desired, Memory(), world, (), NOW - 1)
+    memory = next_memory(desired, Memory(), world, (), NOW - 1)
     _, world = build(count)  # a fresh view, with empty lookup caches
     return instructions(lambda: step(desired, world, memory))
 
@@ -186,13 +186,13 @@ def _decide(desired: Desired, world: World, memory: Memory) -> None:
 
 
 def _remember(desired: Desired, world: World, memory: Memory) -> None:
-    remember(desired, memory, world, (), NOW)
+    next_memory(desired, memory, world, (), NOW)
 
 
 def _find_and_prune(desired: Desired, world: World, memory: Memory) -> None:
     for secret in desired.secrets:
         target = find_target(secret, desired.instance, world, memory, NOW)
-        prune(target, world.swarm, desired.retain, NOW)
+        plan_pruning(target, world.swarm, desired.retain, NOW)
 
 
 def _ask_for_users(desired: Desired, world: World, memory: Memory) -> None:
@@ -211,7 +211,7 @@ def test_rotating_all_secrets_costs_linearly(
 
     def cost_of(count: int) -> int:
         desired, world = rotation(count, homes or count)
-        memory = busy(remember(desired, Memory(), world, (), NOW - 1), world)
+        memory = busy(next_memory(desired, Memory(), world, (), NOW - 1), world)
         _, world = rotation(count, homes or count)
         plans: list[Plan] = []
         cost = instructions(lambda: plans.append(decide(desired, world, memory, NOW)))

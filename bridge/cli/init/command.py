@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from bridge import encode
-from bridge.cli.atomic_write import is_there, put
+from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.init import environment, networks
 from bridge.cli.init import stack as init_stack
 from bridge.cli.init.existing_login import ExistingLogin, find_login, names_in_stack, swarm_of
@@ -20,30 +20,30 @@ from bridge.cli.init.questions import (
     MACHINE,
     METHODS,
     STACK,
-    Given,
+    InitOptions,
     absolute,
-    answers_to,
+    collect_answers,
     on_terminal,
 )
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
-from bridge.errors import ConfigError, Problem
+from bridge.errors import ConfigError, ConfigProblem
 
 if TYPE_CHECKING:
-    from bridge.cli.init.grant import Grant, Place
+    from bridge.cli.init.grant import CredentialStore, PendingVaultSetup
     from bridge.config import Configuration
-    from bridge.setup.first_config import Answers, FirstSecret
+    from bridge.setup.first_config import Answers, InitialSecret
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 
 def _parse_secrets(
     _context: click.Context, _option: click.Parameter, value: tuple[str, ...]
-) -> tuple[FirstSecret, ...]:
-    from bridge.setup.first_config import FirstSecret
+) -> tuple[InitialSecret, ...]:
+    from bridge.setup.first_config import InitialSecret
 
     try:
-        return tuple(map(FirstSecret.read, value))
+        return tuple(map(InitialSecret.read, value))
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
 
@@ -199,7 +199,7 @@ def init(options: Options, /, **given: Any) -> None:
     """
     from bridge.cli.init.mounts import mount_warnings
 
-    init_options = environment.filled(Given(**given))
+    init_options = environment.with_environment_answers(InitOptions(**given))
     answers, configuration, files = _answers_and_configuration(options, init_options)
     stack_file = init_stack.stack_file_of(Path(options.config))
     init_options = networks.with_networks(init_options, answers, stack_file)
@@ -215,15 +215,17 @@ def init(options: Options, /, **given: Any) -> None:
     modes: dict[Path, int] = {}
     if launcher:
         init_stack.move_to_guard(launcher, init_options)
-        stack_files, modes = init_stack.files(launcher, answers, init_options, configuration)
+        stack_files, modes = init_stack.stack_files_to_write(
+            launcher, answers, init_options, configuration
+        )
         files |= stack_files
     steps: list[str] = []
     if init_options.apply:
         if answers.stack and not login.lacks("secret_id"):
             init_options = replace(init_options, to_docker_secrets=True)  # the login is there
-        with _open_grant_for(configuration, answers, init_options) as grant:
+        with _open_vault_setup_for(configuration, answers, init_options) as grant:
             warnings = mount_warnings(grant.admin, configuration, existing=init_options.existing)
-            say("\n".join([*grant.lines(), *warnings]), err=True)
+            say("\n".join([*grant.preview_lines(), *warnings]), err=True)
             written = _write_files(files, init_options, modes)
             if _confirm_write(grant, init_options):
                 grant.carry_out(lambda line: say(line, err=True))
@@ -247,7 +249,11 @@ def init(options: Options, /, **given: Any) -> None:
 
 
 def _login_steps(
-    grant: Grant, answers: Answers, given: Given, configuration: Configuration, login: ExistingLogin
+    grant: PendingVaultSetup,
+    answers: Answers,
+    given: InitOptions,
+    configuration: Configuration,
+    login: ExistingLogin,
 ) -> Iterator[str]:
     """Yield a description of the login that `--apply` created, and the commands left to run."""
     from bridge.cli.init.grant import SECRET_ID
@@ -283,9 +289,11 @@ def _login_steps(
 
 
 def _warn_of_former_name(configuration: Configuration) -> None:
-    from bridge.report.policy.script import former_name
+    from bridge.report.policy.script import shared_policy_name_advice
 
-    for line in former_name(configuration.desired.instance, configuration.settings.vault):
+    for line in shared_policy_name_advice(
+        configuration.desired.instance, configuration.settings.vault
+    ):
         say(line, err=True)
 
 
@@ -293,7 +301,7 @@ def _warn_of_former_name(configuration: Configuration) -> None:
 
 
 def _answers_and_configuration(
-    options: Options, given: Given
+    options: Options, given: InitOptions
 ) -> tuple[Answers, Configuration, dict[Path, str]]:
     """Return the answers, the configuration, and its file's text if that has to be written."""
     from bridge.setup.first_config import config_text
@@ -301,11 +309,11 @@ def _answers_and_configuration(
 
     folder = Path(options.config).absolute().parent
     if given.existing:
-        from bridge.cli.init.questions import answers_of, refuse_answers
+        from bridge.cli.init.questions import answers_from_configuration, refuse_conflicting_options
 
-        refuse_answers(options.config)
+        refuse_conflicting_options(options.config)
         configuration = options.load()
-        answers = answers_of(
+        answers = answers_from_configuration(
             configuration,
             run_as=given.run_as,
             ca=absolute(given.ca),
@@ -319,7 +327,7 @@ def _answers_and_configuration(
             names = names_in_stack(init_stack.stack_file_of(Path(options.config)))
             answers = replace(answers, names_in_stack=names)
         return _with_connection_settings(answers, given), configuration, {}
-    answers = _with_connection_settings(answers_to(given, folder), given)
+    answers = _with_connection_settings(collect_answers(given, folder), given)
     if answers.stack:
         stack = init_stack.stack_name(Path(options.config), answers, given)
         own_secrets = tuple(docker_secrets(answers, given.docker_prefix or PREFIX).values())
@@ -328,7 +336,7 @@ def _answers_and_configuration(
     return answers, _parse_configuration(text), {Path(options.config): text}
 
 
-def _with_connection_settings(answers: Answers, given: Given) -> Answers:
+def _with_connection_settings(answers: Answers, given: InitOptions) -> Answers:
     """Add the published port, and the connection settings that `docker` and `vault` would use."""
     from bridge.config.docker_context import current_engine
 
@@ -369,17 +377,19 @@ def _parse_configuration(text: str) -> Configuration:
         try:
             return load(file.name, {})
         except ConfigError as error:
-            problems = (Problem("the answers", 0, p.key, p.message) for p in error.problems)
+            problems = (ConfigProblem("the answers", 0, p.key, p.message) for p in error.problems)
             raise ConfigError(tuple(problems)) from None
 
 
-def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -> list[str]:
+def _write_files(files: dict[Path, str], given: InitOptions, modes: dict[Path, int]) -> list[str]:
     """Write the files whose content differs, and return their names.
 
     If one exists with other content and ``--force`` is not set, this raises ``click.UsageError``
     and writes nothing; with ``--existing`` it reports that file and skips it.
     """
-    to_write = {file: text for file, text in files.items() if not is_there(file, text.encode())}
+    to_write = {
+        file: text for file, text in files.items() if not file_has_content(file, text.encode())
+    }
     existing = [
         str(file)
         for file in to_write
@@ -394,7 +404,7 @@ def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -
             " Name another file with -c, or overwrite it with --force"
         )
     for file, text in to_write.items():
-        put(file, text.encode(), modes.get(file, 0o644))
+        write_atomically(file, text.encode(), modes.get(file, 0o644))
     return [str(file) for file in to_write]
 
 
@@ -402,21 +412,21 @@ def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -
 
 
 @contextmanager
-def _open_grant_for(
-    configuration: Configuration, answers: Answers, given: Given
-) -> Iterator[Grant]:
+def _open_vault_setup_for(
+    configuration: Configuration, answers: Answers, given: InitOptions
+) -> Iterator[PendingVaultSetup]:
     """Yield the pending writes to Vault."""
-    from bridge.cli.init.grant import open_grant, token_of
+    from bridge.cli.init.grant import open_vault_setup, token_of
 
     vault = networks.operators_connection(configuration.settings.vault, answers, given)
-    if given.names_token:
+    if given.has_token_option:
         token = token_of(given.admin_token_file, given.admin_token_env)
     else:
-        token = environment.own_token(vault.address)
+        token = environment.operator_token(vault.address)
     with (
         _open_store(configuration, answers, given) as store,
         networks.advising_network_option(vault, answers),
-        open_grant(
+        open_vault_setup(
             configuration, token, store, answers.ca, force=given.force, connection=vault
         ) as grant,
     ):
@@ -424,9 +434,11 @@ def _open_grant_for(
 
 
 @contextmanager
-def _open_store(configuration: Configuration, answers: Answers, given: Given) -> Iterator[Place]:
+def _open_store(
+    configuration: Configuration, answers: Answers, given: InitOptions
+) -> Iterator[CredentialStore]:
     """Yield the files or the Docker secrets that get the bridge's credential."""
-    from bridge.cli.init.grant import DockerSecrets, Files
+    from bridge.cli.init.grant import FileCredentialStore, SwarmCredentialStore
     from bridge.cli.init.questions import credential_files
     from bridge.setup.stack import PREFIX, docker_secrets
 
@@ -434,13 +446,13 @@ def _open_store(configuration: Configuration, answers: Answers, given: Given) ->
         names = {part: Path(answers.folder) / part for part in ("role_id", "secret_id")}
         if not answers.stack:
             names |= credential_files(configuration.settings.vault.auth)
-        yield Files(names)
+        yield FileCredentialStore(names)
         return
     if not answers.stack:
         raise click.UsageError("--docker-secrets needs --run-as stack")
     with closing(swarm_of(answers)) as swarm:
         warnings = list(_hand_made_warnings(answers, swarm.secrets()))
-        yield DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
+        yield SwarmCredentialStore(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
     for warning in warnings:  # after the policies, which would scroll them away
         say(warning, err=True)
 
@@ -462,7 +474,7 @@ def _hand_made_warnings(answers: Answers, secrets: list[dict[str, Any]]) -> Iter
             )
 
 
-def _confirm_write(grant: Grant, given: Given) -> bool:
+def _confirm_write(grant: PendingVaultSetup, given: InitOptions) -> bool:
     """Return whether to write, after asking on a terminal. Raises ``click.Abort`` on a no."""
     if grant.writes_something and on_terminal() and not given.yes:
         click.confirm("Write this?", abort=True, err=True)
@@ -473,22 +485,26 @@ def _confirm_write(grant: Grant, given: Given) -> bool:
 
 
 def _output_document(
-    config: str, answers: Answers, given: Given, configuration: Configuration, login: ExistingLogin
+    config: str,
+    answers: Answers,
+    given: InitOptions,
+    configuration: Configuration,
+    login: ExistingLogin,
 ) -> dict[str, Any]:
     """Return the policies, commands and stack as a document for ``--json``."""
     from bridge.report.policy import rules as written
-    from bridge.setup.stack import PREFIX, docker_secrets, secret_commands, stack
+    from bridge.setup.stack import PREFIX, docker_secrets, secret_commands, stack_text
 
     desired, vault = configuration.desired, configuration.settings.vault
     output: dict[str, Any] = {
         "policies": written.policies(desired, vault),
-        "commands": list(written.commands(desired, vault)),
+        "commands": list(written.setup_commands(desired, vault)),
     }
     if answers.stack:
         prefix = given.docker_prefix or PREFIX
         by_part = zip(docker_secrets(answers), secret_commands(answers, prefix), strict=True)
         output["docker_secrets"] = [line for part, line in by_part if login.lacks(part)]
-        output["stack"] = stack(
+        output["stack"] = stack_text(
             answers, prefix, Path(config).name, guard=given.guard, networks=given.networks
         )
     return output
@@ -497,7 +513,7 @@ def _output_document(
 def _print_output(
     config: str,
     answers: Answers,
-    given: Given,
+    given: InitOptions,
     output: dict[str, Any],
     written: list[str],
     login: ExistingLogin,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.init.questions import STACK, Given, absolute, with_first_answers
+from bridge.cli.init.questions import STACK, InitOptions, absolute, with_first_answers
 from bridge.cli.output import say
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def _variables() -> VaultVariables:
     return VaultVariables.of_operator(os.environ, prefer_agent=False)
 
 
-def filled(given: Given) -> Given:
+def with_environment_answers(given: InitOptions) -> InitOptions:
     """Return the options with the first answers, and name the variables that have no effect."""
     from bridge.keys.vault_variables import TOKEN, ignored_proxy
 
@@ -35,9 +35,9 @@ def filled(given: Given) -> Given:
         return given if Path(ca).is_dir() else replace(given, ca=given.ca or ca)
     options = {"address": given.address, "namespace": given.namespace, "ca_file": given.ca}
     answered = {key for key, value in options.items() if value}
-    if not given.apply or given.names_token:
+    if not given.apply or given.has_token_option:
         answered.add(TOKEN)
-    messages = list(variables.ignored(answered))
+    messages = list(variables.ignored_variable_warnings(answered))
     address = given.address or settings.get("address", "")
     namespace = given.namespace or settings.get("namespace", "")
     given = with_first_answers(replace(given, address=address, namespace=namespace))
@@ -77,7 +77,7 @@ def has_another_address(address: str) -> bool:
     return _variables().settings.get("address", address).rstrip("/") != address.rstrip("/")
 
 
-def own_token(address: str) -> str:
+def operator_token(address: str) -> str:
     """Return the token that ``vault`` would send to this address. Raises ``click.UsageError``."""
     from bridge.cli.wait.environment import find_token, with_sudo_hint
     from bridge.errors import LoginRefused

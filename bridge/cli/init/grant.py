@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Protocol
 
 import click
 
-from bridge.cli.atomic_write import is_there, put
-from bridge.cli.shared import reading
+from bridge.cli.atomic_write import file_has_content, write_atomically
+from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
 from bridge.errors import AnswerLost, BridgeError, Exit
 from bridge.runtime.text_files import read_text
@@ -28,17 +28,17 @@ if TYPE_CHECKING:
     from bridge.servers.swarm import Swarm
     from bridge.servers.vault.admin import Admin
 
-PRIVATE = 0o600
+OWNER_ONLY_MODE = 0o600
 ROLE_ID, SECRET_ID, CA = "role_id", "secret_id", "ca"
 
 
-class Differs(BridgeError):
+class ConflictsWithExisting(BridgeError):
     """An existing policy, role or credential conflicts with the new one; nothing was written."""
 
     exit_code = Exit.HELD
 
 
-class Place(Protocol):
+class CredentialStore(Protocol):
     """A store for the parts of the bridge's own credential: role id, secret id and CA."""
 
     def has(self, part: str) -> bool:
@@ -55,7 +55,7 @@ class Place(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Files:
+class FileCredentialStore:
     """Files that only their owner can read."""
 
     paths: dict[str, Path]
@@ -66,18 +66,18 @@ class Files:
 
     def holds(self, part: str, data: bytes) -> bool:
         """Return whether the file contains this value."""
-        return is_there(self.paths[part], data)
+        return file_has_content(self.paths[part], data)
 
     def put(self, part: str, data: bytes) -> None:
         """Write the file."""
-        put(self.paths[part], data, PRIVATE)
+        write_atomically(self.paths[part], data, OWNER_ONLY_MODE)
 
     def name(self, part: str) -> str:
         """Return the file's name, for messages."""
         return f"file {self.paths[part]}"
 
 
-class DockerSecrets:
+class SwarmCredentialStore:
     """Docker secrets, which nobody can read back. Existing ones stay as they are."""
 
     def __init__(self, swarm: Swarm, names: dict[str, str]) -> None:
@@ -111,7 +111,7 @@ class DockerSecrets:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Grant:
+class PendingVaultSetup:
     """The writes that give the bridge its rights in Vault and its credential.
 
     Attributes:
@@ -123,7 +123,7 @@ class Grant:
     """
 
     admin: Admin = field(repr=False)
-    place: Place
+    place: CredentialStore
     new: tuple[VaultWrite, ...]
     other: tuple[tuple[VaultWrite, tuple[str, ...]], ...]
     same: tuple[VaultWrite, ...]
@@ -131,7 +131,7 @@ class Grant:
     missing: tuple[str, ...]
     ca: bytes
 
-    def lines(self) -> Iterator[str]:
+    def preview_lines(self) -> Iterator[str]:
         """Yield a preview of the writes, without any secret value."""
         for write in self.new:
             yield f"Vault: {write.path}: new"
@@ -143,6 +143,8 @@ class Grant:
         for part in parts:
             state = "new" if part in self.missing else "already exists, and is kept"
             yield f"{self.place.name(part)}: {state}"
+
+    lines = preview_lines  # released name
 
     @property
     def writes_something(self) -> bool:
@@ -172,20 +174,20 @@ class Grant:
         try:
             self.place.put(SECRET_ID, secret_id.value.reveal())
         except BaseException:
-            self.admin.end_secret_id(self.role, secret_id)  # unstored, and may never expire
+            self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
             raise
 
 
 @contextmanager
-def open_grant(
+def open_vault_setup(
     configuration: Configuration,
     token: str,
-    store: Place,
+    store: CredentialStore,
     ca: str,
     *,
     force: bool,
     connection: VaultSettings | None = None,
-) -> Iterator[Grant]:
+) -> Iterator[PendingVaultSetup]:
     """Compare the wanted policies and roles with Vault's, and yield the pending writes.
 
     Args:
@@ -197,22 +199,22 @@ def open_grant(
         Differs: Something differs in Vault, or an existing credential belongs to another role.
         VaultError: Vault gives no usable answer, or denies the request.
     """
-    from bridge.report.policy.rules import login_role, writes
+    from bridge.report.policy.rules import login_role, setup_writes
     from bridge.servers.vault.admin import Admin
 
     vault = configuration.settings.vault
     role = login_role(vault) if vault.auth.secret_id else ""
     connection = connection or replace(vault, ca_file=ca)
     with _advising_ca_option(ca), closing(Admin(connection, token)) as admin:
-        wanted = writes(configuration.desired, vault)
+        wanted = setup_writes(configuration.desired, vault)
         new, existing = _compare_with_vault(admin, wanted)
         missing = _missing_parts(admin, role, store, force=force) if role else ()
         data = b""
-        if isinstance(store, DockerSecrets) and ca:
-            with reading(ca):
+        if isinstance(store, SwarmCredentialStore) and ca:
+            with unreadable_as_usage_error(ca):
                 data = read_text(ca).encode()
             missing += () if store.has(CA) else (CA,)
-        grant = Grant(
+        grant = PendingVaultSetup(
             admin=admin,
             place=store,
             new=new,
@@ -223,7 +225,7 @@ def open_grant(
             ca=data,
         )
         if grant.other and not force:
-            raise Differs(
+            raise ConflictsWithExisting(
                 "Vault has different settings: "
                 + "; ".join(f"{write.path} ({', '.join(f)})" for write, f in grant.other),
                 hint="if another bridge uses it, choose another `instance`. Otherwise"
@@ -250,18 +252,20 @@ def _compare_with_vault(
 ) -> tuple[tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]]]:
     """Return the writes that are new, and the existing ones with their differing fields."""
     stored = [(write, admin.find(write.path)) for write in wanted]
-    existing = [(write, write.differing(data)) for write, data in stored if data is not None]
+    existing = [(write, write.differing_fields(data)) for write, data in stored if data is not None]
     return tuple(write for write, data in stored if data is None), existing
 
 
-def _missing_parts(admin: Admin, role: str, store: Place, *, force: bool) -> tuple[str, ...]:
+def _missing_parts(
+    admin: Admin, role: str, store: CredentialStore, *, force: bool
+) -> tuple[str, ...]:
     """Return the parts of the credential that have to be written."""
     role_id = admin.role_id(role)
     if role_id and store.holds(ROLE_ID, role_id.encode()):
         return () if store.has(SECRET_ID) else (SECRET_ID,)
     existing = [store.name(part) for part in (ROLE_ID, SECRET_ID) if store.has(part)]
     if existing and not force:
-        raise Differs(
+        raise ConflictsWithExisting(
             f"{', '.join(existing)}: already exists, and does not belong to this role in Vault",
             hint="remove it, overwrite a file with --force, or set `vault.policy` to the name"
             " of its role. Nothing was written",
@@ -273,10 +277,19 @@ def token_of(file: str, variable: str) -> str:
     """Return the token that an option names. Raises ``click.UsageError``, without the token."""
     if bool(file) == bool(variable):
         raise click.UsageError("give either --admin-token-file or --admin-token-env")
-    with reading(file):
+    with unreadable_as_usage_error(file):
         text = read_text(file).strip() if file else os.environ.get(variable, "").strip()
     if not text or not all("!" <= letter <= "~" for letter in text):
         if file:
             raise click.UsageError(f"{file} holds no token")
         raise click.UsageError(with_sudo_hint(f"${variable} holds no token", os.environ))
     return text
+
+
+# Former names, which are released.
+Differs = ConflictsWithExisting
+Place = CredentialStore
+Files = FileCredentialStore
+DockerSecrets = SwarmCredentialStore
+Grant = PendingVaultSetup
+open_grant = open_vault_setup

@@ -18,12 +18,12 @@ from bridge.cli.output import say
 from bridge.errors import ConfigError, VaultUnreachable
 
 if TYPE_CHECKING:
-    from bridge.cli.init.questions import Given
+    from bridge.cli.init.questions import InitOptions
     from bridge.model.configuration.settings import VaultSettings
     from bridge.setup.first_config import Answers
 
 
-def with_networks(given: Given, answers: Answers, stack_file: Path) -> Given:
+def with_networks(given: InitOptions, answers: Answers, stack_file: Path) -> InitOptions:
     """Return the options with all external networks of the bridge. Raises ``click.UsageError``."""
     if not answers.stack:
         if given.networks:
@@ -58,13 +58,15 @@ def _external_networks(stack_file: Path) -> tuple[str, ...]:
 
 def warn_of_loopback(answers: Answers) -> None:
     """Warn of an address that works for `init`, and that `deploy` will refuse."""
-    from bridge.setup.loopback import LOOPBACK_ADVICE, is_own_container
+    from bridge.setup.loopback import LOOPBACK_ADVICE, reaches_only_own_container
 
-    if answers.stack and is_own_container(urlsplit(answers.address).hostname or ""):
+    if answers.stack and reaches_only_own_container(urlsplit(answers.address).hostname or ""):
         say(f"Warning: the bridge will not reach {answers.address}: {LOOPBACK_ADVICE}.", err=True)
 
 
-def operators_connection(vault: VaultSettings, answers: Answers, given: Given) -> VaultSettings:
+def operators_connection(
+    vault: VaultSettings, answers: Answers, given: InitOptions
+) -> VaultSettings:
     """Return the settings with which `init` itself reaches Vault."""
     from bridge.keys.vault_variables import vault_from_environment
 

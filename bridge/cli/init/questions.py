@@ -17,7 +17,7 @@ from bridge.model.configuration import auth
 if TYPE_CHECKING:
     from bridge.config import Configuration
     from bridge.model.configuration.settings import Auth
-    from bridge.setup.first_config import Answers, FirstSecret
+    from bridge.setup.first_config import Answers, InitialSecret
 
 
 METHODS = tuple(auth.METHODS)
@@ -31,7 +31,7 @@ _WAYS_TO_RUN = f"""\
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Given:
+class InitOptions:
     """The options of ``init``; empty if one is not given."""
 
     address: str
@@ -44,9 +44,9 @@ class Given:
     instance: str
     docker_host: str
     mount: str
-    secrets: tuple[FirstSecret, ...]
+    secrets: tuple[InitialSecret, ...]
     database_mount: str
-    databases: tuple[FirstSecret, ...]
+    databases: tuple[InitialSecret, ...]
     docker_prefix: str
     write_stack: bool
     force: bool
@@ -64,7 +64,7 @@ class Given:
     networks: tuple[str, ...] = ()
 
     @property
-    def names_token(self) -> bool:
+    def has_token_option(self) -> bool:
         """Whether an option says where the administrator's token is."""
         return bool(self.admin_token_file or self.admin_token_env)
 
@@ -74,7 +74,7 @@ class Given:
         return bool(self.write_stack or self.publish or self.guard)
 
 
-def with_first_answers(given: Given) -> Given:
+def with_first_answers(given: InitOptions) -> InitOptions:
     """Return the options with Vault's address, the login, and how the bridge runs.
 
     Raises ``click.UsageError`` if there is no terminal to ask on, and the address is missing.
@@ -104,12 +104,12 @@ def _ask(value: str | None, question: str, default: str, choices: tuple[str, ...
     return str(click.prompt(question, default=default, type=kind, err=True))
 
 
-def answers_to(given: Given, folder: Path) -> Answers:
+def collect_answers(given: InitOptions, folder: Path) -> Answers:
     """Return the answers; ask for missing ones on a terminal.
 
     Raises ``click.UsageError`` if there is no terminal, and an answer without a default is missing.
     """
-    from bridge.setup.first_config import Answers, FirstSecret
+    from bridge.setup.first_config import Answers, InitialSecret
 
     terminal = on_terminal()
     given = with_first_answers(given)
@@ -129,7 +129,7 @@ def answers_to(given: Given, folder: Path) -> Answers:
         if not line:
             break
         try:
-            secrets += (FirstSecret.read(line),)
+            secrets += (InitialSecret.read(line),)
         except ValueError as error:
             say(str(error), err=True)
     defaults = Answers(address=given.address)
@@ -173,7 +173,7 @@ _DEFINED_BY_CONFIGURATION = (
 """Options that an existing configuration already answers."""
 
 
-def refuse_answers(config: str) -> None:
+def refuse_conflicting_options(config: str) -> None:
     """Refuse options that would change the configuration. Raises ``click.UsageError``."""
     context = click.get_current_context()
     for option in context.command.params:
@@ -186,7 +186,7 @@ def refuse_answers(config: str) -> None:
             )
 
 
-def answers_of(
+def answers_from_configuration(
     configuration: Configuration, *, run_as: str | None, ca: str, docker_host: str
 ) -> Answers:
     """Return the answers that a configuration contains.
@@ -200,10 +200,10 @@ def answers_of(
         click.UsageError: The bridge is to run as the stack, but the configuration names files or
             an engine that the stack does not have.
     """
-    from bridge.setup.first_config import PROXY, Answers
+    from bridge.setup.first_config import PROXY_ADDRESS, Answers
 
     vault, host = configuration.settings.vault, configuration.settings.docker.host
-    stack = run_as == "stack" if run_as else host == PROXY
+    stack = run_as == "stack" if run_as else host == PROXY_ADDRESS
     method, files = _login_files(vault.auth)
     answers = Answers(
         address=vault.address,
@@ -220,7 +220,7 @@ def answers_of(
         expected = [
             (f"vault.auth.{key}", file, answers.file(purpose)) for key, purpose, file in files
         ]
-        expected += [("docker.host", host, PROXY)]
+        expected += [("docker.host", host, PROXY_ADDRESS)]
         expected += [("vault.ca_file", vault.ca_file, answers.file("vault_ca"))] * bool(answers.ca)
         _require_stack_values(expected)
     return answers
@@ -250,3 +250,10 @@ def _login_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str], ...]]:
 
     files = ((key, purpose, str(getattr(auth, key))) for key, purpose in CREDENTIALS[auth.key])
     return auth.key, tuple(files)
+
+
+# Former names, which are released.
+Given = InitOptions
+answers_to = collect_answers
+refuse_answers = refuse_conflicting_options
+answers_of = answers_from_configuration

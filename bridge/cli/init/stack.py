@@ -14,20 +14,20 @@ from typing import TYPE_CHECKING
 import click
 
 from bridge import __version__, encode
-from bridge.cli.atomic_write import is_there, put
+from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG
 from bridge.errors import SwarmError
-from bridge.runtime.processes import is_launched, this_container
+from bridge.runtime.processes import this_container, was_started_by_launcher
 
 if TYPE_CHECKING:
-    from bridge.cli.init.questions import Given
+    from bridge.cli.init.questions import InitOptions
     from bridge.config import Configuration
     from bridge.setup.first_config import Answers
     from bridge.sidecar.launcher import Launcher
 
 
-def launcher_for(config: Path, answers: Answers, given: Given) -> Launcher | None:
+def launcher_for(config: Path, answers: Answers, given: InitOptions) -> Launcher | None:
     """Return the launcher to write; None if no stack is written."""
     from bridge.sidecar.launcher import Launcher
 
@@ -46,7 +46,7 @@ def stack_file_of(config: Path) -> Path:
     return config.with_suffix(".stack.yml" if config.suffix == ".yml" else ".yml")
 
 
-def stack_name(config: Path, answers: Answers, given: Given) -> str:
+def stack_name(config: Path, answers: Answers, given: InitOptions) -> str:
     """Return the name of the bridge's own stack."""
     if given.stack_name:
         return given.stack_name
@@ -60,7 +60,7 @@ def stack_name(config: Path, answers: Answers, given: Given) -> str:
 def _running_launcher() -> Launcher | None:
     from bridge.sidecar.launcher import Launcher
 
-    return Launcher.of(os.environ) if is_launched() else None
+    return Launcher.of(os.environ) if was_started_by_launcher() else None
 
 
 def is_first_launcher(file: Path) -> bool:
@@ -68,16 +68,16 @@ def is_first_launcher(file: Path) -> bool:
     present = _running_launcher()
     if present is None or present.file != file.absolute() or present.stack != "bridge":
         return False
-    return not (present.stack_file.exists() or present.record.exists())
+    return not (present.stack_file.exists() or present.digest_file.exists())
 
 
-def _is_linked(launcher: Launcher) -> bool:
+def _is_launcher_installed(launcher: Launcher) -> bool:
     """Return whether a launcher has started this command, or is in the PATH."""
     present = _running_launcher()
     if present and present.file == launcher.file.absolute():
         return True
-    found = shutil.which(launcher.file.name)
-    return found is not None and Path(found).resolve() == launcher.file.resolve()
+    program_path = shutil.which(launcher.file.name)
+    return program_path is not None and Path(program_path).resolve() == launcher.file.resolve()
 
 
 def _own_image(answers: Answers) -> str:
@@ -104,39 +104,39 @@ def _text_of(file: Path) -> str:
     return ""
 
 
-def _keeps_edits(given: Given) -> bool:
+def _keeps_edits(given: InitOptions) -> bool:
     return given.guard and given.existing and not given.force
 
 
-def move_to_guard(launcher: Launcher, given: Given) -> None:
+def move_to_guard(launcher: Launcher, given: InitOptions) -> None:
     """Replace HAProxy in an existing stack file if that is asked for; other edits stay."""
-    from bridge.sidecar.guarding import guarded
+    from bridge.sidecar.guarding import stack_with_guard
 
     file = launcher.stack_file
     if not _keeps_edits(given) or not file.exists() or has_guard(file):
         return
     present = _text_of(file)
-    text = guarded(present)
+    text = stack_with_guard(present)
     if text is None:
         raise click.UsageError(
             f"{file} is not laid out as `init` writes it: save your edits, and add --force"
         )
     former = file.with_name(f"{file.name}.old")
     mode = file.stat().st_mode & 0o777
-    put(former, present.encode(), mode)
-    put(file, text.encode(), mode)
+    write_atomically(former, present.encode(), mode)
+    write_atomically(file, text.encode(), mode)
     say(f"{file} now has the guard as its service `proxy`; {former} has HAProxy.", err=True)
 
 
-def files(
-    launcher: Launcher, answers: Answers, given: Given, configuration: Configuration
+def stack_files_to_write(
+    launcher: Launcher, answers: Answers, given: InitOptions, configuration: Configuration
 ) -> tuple[dict[Path, str], dict[Path, int]]:
     """Return the contents of the files, and the modes of those that need a special one."""
     import secrets
 
-    from bridge.report.policy.engine import haproxy
-    from bridge.setup.first_config import HTTP
-    from bridge.setup.stack import PREFIX, stack
+    from bridge.report.policy.engine import haproxy_config
+    from bridge.setup.first_config import HTTP_CONFIG_LINE
+    from bridge.setup.stack import PREFIX, stack_text
     from bridge.sidecar import publishing
     from bridge.sidecar.launcher import MODE
 
@@ -145,21 +145,25 @@ def files(
     # A stack that is written again, as for --publish, must not lose its guard unnoticed.
     guard = given.guard or has_guard(file)
     port = answers.publish or None
-    text = stack(
+    text = stack_text(
         answers, prefix, launcher.config.name, guard=guard, port=port, networks=given.networks
     )
     contents = {file: text}
     if not guard:
-        contents[folder / "haproxy.cfg"] = haproxy()
+        contents[folder / "haproxy.cfg"] = haproxy_config()
     contents[launcher.file] = launcher.text()
     token = folder / publishing.TOKEN
     if answers.publish:
         http = configuration.settings.http
         if not http or http.local or http.token_file != answers.file(publishing.TOKEN):
-            raise click.UsageError(f"--publish: first put this line into {launcher.config}: {HTTP}")
-        if file.exists() and not (given.force or is_there(file, contents[file].encode())):
+            raise click.UsageError(
+                f"--publish: first put this line into {launcher.config}: {HTTP_CONFIG_LINE}"
+            )
+        if file.exists() and not (given.force or file_has_content(file, contents[file].encode())):
             raise click.UsageError(f"--publish rewrites {file}: save your edits, and add --force")
-        contents[folder / publishing.RULES] = publishing.rules(http.port, tls=bool(http.cert_file))
+        contents[folder / publishing.RULES] = publishing.status_haproxy_config(
+            http.port, tls=bool(http.cert_file)
+        )
         if not token.exists():
             contents[token] = secrets.token_urlsafe(32)
     elif _keeps_edits(given) and has_guard(file):
@@ -183,7 +187,7 @@ def next_steps(
     yield from _alias_steps(answers, launcher.file.name if launcher else program)
     yield "Next:"
     if launcher:
-        if not _is_linked(launcher):
+        if not _is_launcher_installed(launcher):
             yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
         yield f"  {encode.shell(launcher.file.name, 'deploy')}"
     elif answers.stack:
@@ -203,3 +207,7 @@ def _alias_steps(answers: Answers, program: str) -> Iterator[str]:
         f"Stack files can always refer to these aliases, with `external: true`: {', '.join(names)}"
     )
     yield f"If a hand-made Docker secret has such a name, `{program} adopt` hands it over."
+
+
+# Former names, which are released.
+files = stack_files_to_write

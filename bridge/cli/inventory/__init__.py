@@ -46,7 +46,7 @@ def list_command(
     from bridge.cli.inventory.reader import read_listings
     from bridge.cli.wait.environment import connect
     from bridge.report.vault_status import inventory_output
-    from bridge.report.vault_status.inventory import exit_code, only_overdue, rows_of
+    from bridge.report.vault_status.inventory import listings_exit_code, only_overdue, rows_of
 
     with connect(os.environ) as vault:
         listings, now = read_listings(vault, prefixes, instances)
@@ -63,7 +63,7 @@ def list_command(
     else:
         names = ", ".join(listing.name for listing in listings)
         say(f"No secret is {'overdue' if overdue else 'configured'} in {names}.")
-    sys.exit(exit_code(listings))
+    sys.exit(listings_exit_code(listings))
 
 
 list_command.name = "list"

@@ -7,7 +7,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from bridge.cli.wait.locations import DENIED, NO_STATUS, POLICY, instance_folders, split, vault_time
+from bridge.cli.wait.locations import (
+    NO_STATUS_HINT,
+    PERMISSION_ERRORS,
+    READER_POLICY_HINT,
+    instance_folders,
+    split_mount_and_path,
+    vault_time,
+)
 from bridge.errors import VaultError
 from bridge.model.configuration.settings import StatusSettings
 from bridge.report.vault_status import inventory
@@ -16,15 +23,20 @@ from bridge.report.vault_status.documents import (
     INDEX,
     PAGES,
     SECRETS,
-    Heartbeat,
+    HeartbeatDocument,
     Index,
-    Page,
+    RowPage,
     SecretStatus,
     parse,
 )
-from bridge.report.vault_status.inventory import Listing
+from bridge.report.vault_status.inventory import InstanceListing
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
-from bridge.report.vault_status.verdict import Instance, Result, Verdict, judge_absence
+from bridge.report.vault_status.verdict import (
+    InstanceDocuments,
+    WaitResult,
+    WaitVerdict,
+    absent_bridge_verdict,
+)
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, kv2_mounts
 
@@ -37,7 +49,7 @@ def read_listings(
     prefixes: Sequence[str],
     instances: Sequence[str],
     sleep: Callable[[float], None] = time.sleep,
-) -> tuple[list[Listing], float]:
+) -> tuple[list[InstanceListing], float]:
     """Return the listing of each instance, and Vault's time. Raises ``VaultError``.
 
     Args:
@@ -45,8 +57,10 @@ def read_listings(
         instances: Empty for all.
     """
     now = vault_time(vault)
-    locations = [split(vault, prefix)[:2] for prefix in prefixes] or _default_locations(vault)
-    listings: list[Listing] = []
+    locations = [
+        split_mount_and_path(vault, prefix)[:2] for prefix in prefixes
+    ] or _default_locations(vault)
+    listings: list[InstanceListing] = []
     used_prefixes = set()
     for label, mount, folder in instance_folders(vault, locations, instances):
         if listing := _InstanceReader(vault, label, mount, folder).read(sleep):
@@ -56,18 +70,18 @@ def read_listings(
     missing = set(instances) - {listing.name for listing in listings}
     if not instances and not listings:
         where = " or ".join(f"{mount}/{prefix}" for mount, prefix in locations)
-        raise VaultError(f"no bridge has a status at {where}", hint=NO_STATUS)
+        raise VaultError(f"no bridge has a status at {where}", hint=NO_STATUS_HINT)
     if not instances:
         missing = set(prefixes) - used_prefixes
-    no_status = Verdict(Result.AWAY, "it has no status", NO_STATUS)
-    listings += (inventory.without_status(name, no_status) for name in sorted(missing))
+    no_status = WaitVerdict(WaitResult.AWAY, "it has no status", NO_STATUS_HINT)
+    listings += (inventory.unreadable_listing(name, no_status) for name in sorted(missing))
     return listings, now
 
 
 def _default_locations(vault: Vault) -> list[tuple[str, str]]:
     default, used = StatusSettings(), []
     for mount in dict.fromkeys((default.mount, *kv2_mounts(vault.session))):
-        with suppress(*DENIED):
+        with suppress(*PERMISSION_ERRORS):
             if Documents(vault.session, mount).names(f"{default.prefix}/"):
                 used.append(mount)
     return [(mount, default.prefix) for mount in used or [default.mount]]
@@ -78,16 +92,16 @@ class _InstanceReader:
         self._vault, self._label, self._mount, self._folder = vault, label, mount, folder
         self._store = Documents(vault.session, mount)
 
-    def read(self, sleep: Callable[[float], None]) -> Listing | None:
+    def read(self, sleep: Callable[[float], None]) -> InstanceListing | None:
         """Return the instance's listing; None if it is retired."""
         try:
             return self._read_listing(sleep)
-        except DENIED as error:
+        except PERMISSION_ERRORS as error:
             message = f"its status cannot be read: {error.message}"
-            verdict = Verdict(Result.UNCONFIRMED, message, POLICY)
-            return inventory.without_status(self._label, verdict)
+            verdict = WaitVerdict(WaitResult.UNCONFIRMED, message, READER_POLICY_HINT)
+            return inventory.unreadable_listing(self._label, verdict)
 
-    def _read_listing(self, sleep: Callable[[float], None]) -> Listing | None:
+    def _read_listing(self, sleep: Callable[[float], None]) -> InstanceListing | None:
         instance, pages = self._read_pages()
         for pause in _RETRY_PAUSES:
             if instance is None or not _is_being_written(instance, pages):
@@ -97,12 +111,12 @@ class _InstanceReader:
         if instance is None:
             return None
         if pages and len(pages) == pages[0].pages:
-            listing = inventory.from_pages(self._label, instance, pages)
+            listing = inventory.listing_from_pages(self._label, instance, pages)
         else:
-            listing = inventory.from_documents(self._label, self._with_documents(instance))
+            listing = inventory.listing_from_documents(self._label, self._with_documents(instance))
         return replace(listing, last_request=self._last_request(instance))
 
-    def _last_request(self, instance: Instance) -> str:
+    def _last_request(self, instance: InstanceDocuments) -> str:
         """Return the latest answer, unless a newer one is still to be written."""
         if not (instance.heartbeat and instance.heartbeat.vouches_for(REQUESTS)):
             return ""
@@ -111,32 +125,32 @@ class _InstanceReader:
             return ""
         return f"Requests are not read: {status.message}" if status.message else status.summary
 
-    def _read_pages(self) -> tuple[Instance | None, list[Page]]:
+    def _read_pages(self) -> tuple[InstanceDocuments | None, list[RowPage]]:
         """Return the heartbeat, and the pages up to the first that is missing or does not fit."""
         stored = self._store.read(f"{self._folder}/{HEARTBEAT}")
         if not stored.version and not self._store.read(f"{self._folder}/{INDEX}").version:
             return None, []
         now = vault_time(self._vault)  # anew: an older instance may have taken minutes
-        instance = Instance(
+        instance = InstanceDocuments(
             folder=f"{self._mount}/{self._folder}",
-            heartbeat=parse(Heartbeat, stored.data),
+            heartbeat=parse(HeartbeatDocument, stored.data),
             age=now - stored.created,
             answered=True,
             now=now,
             index=None,
             secrets={},
         )
-        pages: list[Page] = []
+        pages: list[RowPage] = []
         if instance.heartbeat and instance.heartbeat.pages is None:
             return instance, pages  # any page is from before a downgrade
         while not pages or len(pages) < pages[0].pages:
-            page = parse(Page, self._read_data(f"{PAGES}{len(pages)}"))
+            page = parse(RowPage, self._read_data(f"{PAGES}{len(pages)}"))
             if page is None or (pages and page.pages != pages[0].pages):
                 break
             pages.append(page)
         return instance, pages
 
-    def _with_documents(self, instance: Instance) -> Instance:
+    def _with_documents(self, instance: InstanceDocuments) -> InstanceDocuments:
         """Add the document of each secret, at one request each."""
         index = parse(Index, self._read_data(INDEX))
         listed = self._store.names(f"{self._folder}/{SECRETS}")
@@ -149,8 +163,8 @@ class _InstanceReader:
         return self._store.read(f"{self._folder}/{key}").data
 
 
-def _is_being_written(instance: Instance, pages: Sequence[Page]) -> bool:
+def _is_being_written(instance: InstanceDocuments, pages: Sequence[RowPage]) -> bool:
     heartbeat = instance.heartbeat
-    if heartbeat is None or heartbeat.pages is None or judge_absence(instance):
+    if heartbeat is None or heartbeat.pages is None or absent_bridge_verdict(instance):
         return False
     return not heartbeat.pages or any(page.pages != heartbeat.pages for page in pages)

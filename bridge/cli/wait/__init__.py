@@ -96,33 +96,35 @@ def wait(
     """
     from bridge.cli.wait.environment import connect
     from bridge.cli.wait.follow import (
-        conclusion,
-        exit_code,
-        follow,
+        closing_lines,
         freed_json,
         freed_values,
         old_write_warning,
+        poll_until_final,
+        wait_exit_code,
     )
-    from bridge.cli.wait.reader import Reader
-    from bridge.cli.wait.token import UsersToken
+    from bridge.cli.wait.reader import RotationStatusReader
+    from bridge.cli.wait.token import UserTokenRenewer
     from bridge.runtime.clock import boot_clock
 
     with connect(os.environ) as vault:
-        token = UsersToken(vault)
-        reader = Reader(vault, path, prefixes, instances, lambda line: say(line, err=True))
+        token = UserTokenRenewer(vault)
+        reader = RotationStatusReader(
+            vault, path, prefixes, instances, lambda line: say(line, err=True)
+        )
         goal = reader.goal(version, until_unused=until == "unused")
         started = boot_clock()
         where = " and ".join(reader.prefixes)
         for warning in filter(None, (old_write_warning(goal), token.warning(timeout))):
             say(warning, err=True)
-        say(f"Waiting for {goal.subject}. The bridge reports at {where}.", err=True)
-        verdicts = follow(
+        say(f"Waiting for {goal.awaited_text}. The bridge reports at {where}.", err=True)
+        verdicts = poll_until_final(
             lambda: token.poll(lambda: reader.poll(goal)),
             timeout,
             lambda line: say(line, err=True),
             outlasts_rollouts=has_default_timeout(),
         )
-    code = exit_code(verdicts)
+    code = wait_exit_code(verdicts)
     if options.as_json:
         results = [
             {"instance": instance or None, "secret": secret or None}
@@ -134,6 +136,6 @@ def wait(
         outcome = {"exit_code": code, "may_revoke": freed_values(verdicts), "results": results}
         print_json(request | written | outcome | {"freed": freed_json(verdicts)})
         sys.exit(code)
-    for line in conclusion(goal, verdicts, boot_clock() - started):
+    for line in closing_lines(goal, verdicts, boot_clock() - started):
         say(line)
     sys.exit(code)

@@ -36,7 +36,9 @@ def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
     if address_variable is None:
         raise click.UsageError(with_sudo_hint("set $VAULT_ADDR to Vault's address", environ))
     settings = vault_from_environment(environ)
-    for message in filter(None, (*variables.ignored(), ignored_proxy(variables, settings.address))):
+    for message in filter(
+        None, (*variables.ignored_variable_warnings(), ignored_proxy(variables, settings.address))
+    ):
         say(f"Note: {message}.", err=True)
     no_token = None
     try:

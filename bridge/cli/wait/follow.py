@@ -9,11 +9,11 @@ from math import inf
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
-from bridge.model.text.times import duration_text, largest_unit, moment, timestamp
-from bridge.report.vault_status.verdict import EXIT_CODES, Goal, Result, Verdict
+from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
+from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 
-Verdicts = Mapping[tuple[str, str], Verdict]
+Verdicts = Mapping[tuple[str, str], WaitVerdict]
 """Verdicts by instance and secret; an empty name means all of them."""
 
 PERIOD = 1.0
@@ -21,13 +21,18 @@ PERIOD = 1.0
 SHORT_PERIOD, SHORT_FOR = 0.25, 2.0
 """Seconds between two polls after a verdict that is about to change, and for how long."""
 
-_FINAL_AFTER = {Result.DONE: 0.0, Result.SKIPPED: 0.0, Result.HELD: 3.0, Result.AWAY: 30.0}
+_FINAL_AFTER = {
+    WaitResult.DONE: 0.0,
+    WaitResult.SKIPPED: 0.0,
+    WaitResult.HELD: 3.0,
+    WaitResult.AWAY: 30.0,
+}
 """Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
 
-_UNDER_WAY = (Result.ROLLING, Result.UNCONFIRMED)
+_UNDER_WAY = (WaitResult.ROLLING, WaitResult.UNCONFIRMED)
 
 
-def follow(
+def poll_until_final(
     poll: Callable[[], Verdicts],
     timeout: float,
     show: Callable[[str], None],
@@ -39,16 +44,16 @@ def follow(
     """Show each change; return the verdicts at a failure, when all are final, or at the timeout."""
     deadline = clock() + timeout
     previous: Verdicts = {}
-    since: dict[tuple[tuple[str, str], Result], float] = {}
+    since: dict[tuple[tuple[str, str], WaitResult], float] = {}
     shown: dict[tuple[str, str], str] = {}
     hurry_until = -inf
     while True:
         try:
             verdicts, pause = poll(), 0.0
         except VaultUnreachable as error:
-            verdicts = {("", ""): Verdict(Result.AWAY, error.message)}
+            verdicts = {("", ""): WaitVerdict(WaitResult.AWAY, error.message)}
             pause = max(PERIOD, error.retry_after)
-        if _has_new_imminent(verdicts, previous):
+        if _has_new_transient_verdict(verdicts, previous):
             hurry_until = clock() + SHORT_FOR
         previous, now = verdicts, clock()
         if outlasts_rollouts and _is_advancing(verdicts):
@@ -66,7 +71,7 @@ def follow(
         for key, verdict in verdicts.items():
             lasted = now - since[key, verdict.result]
             line = _progress_line(key, verdict, is_final=final[key])
-            if shown.get(key) != line and _is_progress(verdict, lasted, is_last=is_decided):
+            if shown.get(key) != line and _should_show(verdict, lasted, is_last=is_decided):
                 shown[key] = line
                 show(line)
         if is_decided:
@@ -78,10 +83,10 @@ def follow(
 
 
 def _is_advancing(verdicts: Verdicts) -> bool:
-    return any(verdict.advances for verdict in verdicts.values())
+    return any(verdict.is_advancing for verdict in verdicts.values())
 
 
-def _has_new_imminent(verdicts: Verdicts, previous: Verdicts) -> bool:
+def _has_new_transient_verdict(verdicts: Verdicts, previous: Verdicts) -> bool:
     """Return whether a verdict has just appeared that another usually follows within moments."""
     for key, verdict in verdicts.items():
         is_new = key not in previous or previous[key].message != verdict.message
@@ -90,41 +95,41 @@ def _has_new_imminent(verdicts: Verdicts, previous: Verdicts) -> bool:
     return False
 
 
-def _is_progress(verdict: Verdict, lasted: float, *, is_last: bool) -> bool:
-    """Return whether to show a verdict now, which ``conclusion`` will not repeat at once."""
+def _should_show(verdict: WaitVerdict, lasted: float, *, is_last: bool) -> bool:
+    """Return whether to show a verdict now, which ``closing_lines`` will not repeat at once."""
     if is_last:
         return not EXIT_CODES[verdict.result]
-    return verdict.result != Result.HELD or lasted >= _FINAL_AFTER[Result.HELD]
+    return verdict.result != WaitResult.HELD or lasted >= _FINAL_AFTER[WaitResult.HELD]
 
 
-def _progress_line(key: tuple[str, str], verdict: Verdict, *, is_final: bool) -> str:
+def _progress_line(key: tuple[str, str], verdict: WaitVerdict, *, is_final: bool) -> str:
     if verdict.at_first and not is_final:
         verdict = replace(verdict, message=verdict.at_first)
     return _line(key, verdict)
 
 
-def _line(key: tuple[str, str], verdict: Verdict) -> str:
+def _line(key: tuple[str, str], verdict: WaitVerdict) -> str:
     return encode.line(": ".join(filter(None, ("/".join(key).strip("/"), verdict.message))))
 
 
 def _is_decided(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bool:
-    if exit_code(verdicts) == Exit.ROLL_FAILED or all(final.values()):
+    if wait_exit_code(verdicts) == Exit.ROLL_FAILED or all(final.values()):
         return True
     # While one secret of the path is held, the others wait in vain for their former value.
     is_held = any(final[key] and EXIT_CODES[verdict.result] for key, verdict in verdicts.items())
     return is_held and all(final[key] or verdict.reached for key, verdict in verdicts.items())
 
 
-def conclusion(goal: Goal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[str]:
+def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[str]:
     """Yield the last lines of ``wait``: the outcome, its causes, and the next steps.
 
     Args:
         waited: Seconds since ``goal.age`` was taken.
     """
-    subject = goal.subject.replace("the", "The", 1) if goal.is_request else goal.subject
+    subject = goal.awaited_text.replace("the", "The", 1) if goal.is_request else goal.awaited_text
     if warning := old_write_warning(goal, waited):
         yield warning
-    if exit_code(verdicts) == Exit.DONE:
+    if wait_exit_code(verdicts) == Exit.DONE:
         yield _success_line(subject, goal, verdicts, waited)
         yield from _step_lines(verdicts)
     else:
@@ -150,7 +155,7 @@ def _step_lines(verdicts: Verdicts) -> Iterator[str]:
         yield from (f"  {encode.line(step)}" for step in others)
 
 
-def _success_line(subject: str, goal: Goal, verdicts: Verdicts, waited: float) -> str:
+def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
     if goal.current and not goal.is_request:
         subject += f", written {_when_written(goal, waited)},"
     note = ""
@@ -164,17 +169,17 @@ def _success_line(subject: str, goal: Goal, verdicts: Verdicts, waited: float) -
 
 
 def _failure_line(subject: str, verdicts: Verdicts) -> str:
-    outcome = "failed" if exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
+    outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
     if all(verdict.keep_former for verdict in verdicts.values()):
         return f"{subject} {outcome}. Do not revoke the former value."
     return f"{subject} {outcome}."
 
 
-def old_write_warning(goal: Goal, waited: float = 0.0) -> str:
+def old_write_warning(goal: WaitGoal, waited: float = 0.0) -> str:
     """Return the warning that the awaited version may not be the user's; empty if it is recent."""
     if goal.is_recent:
         return ""
-    write = f"The request at {goal.path}" if goal.is_request else goal.subject
+    write = f"The request at {goal.path}" if goal.is_request else goal.awaited_text
     warning = f"{write} is not recent: it was written {_when_written(goal, waited)}."
     if goal.current not in (None, goal.wanted):
         return warning  # the path has a later write
@@ -188,14 +193,20 @@ def old_write_warning(goal: Goal, waited: float = 0.0) -> str:
 
 def freed_values(verdicts: Verdicts) -> list[str]:
     """Return each secret's last former value by Vault's number; none unless all are done."""
-    if exit_code(verdicts) != Exit.DONE:
+    if wait_exit_code(verdicts) != Exit.DONE:
         return []
-    return sorted({verdict.frees for verdict in verdicts.values() if verdict.frees})
+    return sorted(
+        {
+            verdict.revocable_value_text
+            for verdict in verdicts.values()
+            if verdict.revocable_value_text
+        }
+    )
 
 
 def freed_json(verdicts: Verdicts) -> list[dict[str, object]]:
     """Return every value that may be revoked, for ``--json``; none unless all secrets are done."""
-    if exit_code(verdicts) != Exit.DONE:
+    if wait_exit_code(verdicts) != Exit.DONE:
         return []
     return [
         {"instance": instance, "secret": secret, **asdict(value)}
@@ -209,8 +220,8 @@ def _freed_names(verdicts: Verdicts) -> list[str]:
     for verdict in verdicts.values():
         if verdict.freed:
             names += [value.name for value in verdict.freed]
-        elif verdict.frees:
-            names.append(verdict.frees)  # an older bridge gives only a number
+        elif verdict.revocable_value_text:
+            names.append(verdict.revocable_value_text)  # an older bridge gives only a number
     return list(dict.fromkeys(names))
 
 
@@ -219,14 +230,16 @@ def _listed(names: Sequence[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
-def _when_written(goal: Goal, waited: float) -> str:
-    at = timestamp(moment(goal.wanted.created))
+def _when_written(goal: WaitGoal, waited: float) -> str:
+    at = timestamp(parse_seconds(goal.wanted.created))
     return (
-        f"at {at}" if goal.age is None else f"{largest_unit(max(goal.age + waited, 0))} ago ({at})"
+        f"at {at}"
+        if goal.age is None
+        else f"{rounded_duration_text(max(goal.age + waited, 0))} ago ({at})"
     )
 
 
-def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:
+def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
     names = _freed_names(verdicts)
     if not names:
         return (
@@ -238,19 +251,25 @@ def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:
         return f"The former credential, {values}, is no longer needed."
     subject = "values are" if names[1:] else "value is"
     note = f"The former {subject} no longer needed: {values} may be revoked."
-    done = [verdict for verdict in verdicts.values() if verdict.result == Result.DONE]
+    done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
     # A version that is named for one field may still have the present value of another.
-    if len({verdict.frees for verdict in done}) > 1:
+    if len({verdict.revocable_value_text for verdict in done}) > 1:
         note += " Revoke only the fields that have changed: others may still be in use."
     return note
 
 
-def _is_final(verdict: Verdict, lasted: float, time_left: float) -> bool:
+def _is_final(verdict: WaitVerdict, lasted: float, time_left: float) -> bool:
     if verdict.ends_in is not None and verdict.ends_in < time_left:
         return False  # such as a window that opens in time
     return verdict.result in _FINAL_AFTER and lasted >= _FINAL_AFTER[verdict.result]
 
 
-def exit_code(verdicts: Verdicts) -> Exit:
+def wait_exit_code(verdicts: Verdicts) -> Exit:
     """Return the highest code that applies."""
     return max((EXIT_CODES[verdict.result] for verdict in verdicts.values()), default=Exit.HELD)
+
+
+# Former names, which are released.
+follow = poll_until_final
+conclusion = closing_lines
+exit_code = wait_exit_code

@@ -11,14 +11,18 @@ from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachab
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, mount_of
 
-POLICY = "ask for the policy that `vault-bridge policy --reader` prints for the swarm's operators"
-NO_STATUS = "check that the bridge has `vault.status`, and that --status and --instance name it"
+READER_POLICY_HINT = (
+    "ask for the policy that `vault-bridge policy --reader` prints for the swarm's operators"
+)
+NO_STATUS_HINT = (
+    "check that the bridge has `vault.status`, and that --status and --instance name it"
+)
 
-DENIED = (VaultRefused, LoginRefused)
+PERMISSION_ERRORS = (VaultRefused, LoginRefused)
 """The errors for a 403. It looks like a refused login if the token may not look itself up."""
 
 
-def split(vault: Vault, path: str) -> tuple[str, str, str]:
+def split_mount_and_path(vault: Vault, path: str) -> tuple[str, str, str]:
     """Return a path's mount, the rest of the path, and the engine if Vault reveals it."""
     mount, engine = mount_of(vault.session, path)
     if not path.startswith(f"{mount}/"):
@@ -50,7 +54,7 @@ def _instance_names(vault: Vault, mount: str, prefix: str) -> list[str]:
         listed = Documents(vault.session, mount).names(f"{prefix}/")
     except VaultRefused as error:
         message = f"the status at {mount}/{prefix} cannot be listed ({error.message})"
-        raise VaultError(message, hint=f"check --status, or {POLICY}") from None
+        raise VaultError(message, hint=f"check --status, or {READER_POLICY_HINT}") from None
     return [name.removesuffix("/") for name in listed if name.endswith("/")]
 
 
@@ -60,3 +64,7 @@ def vault_time(vault: Vault) -> float:
     if not isinstance(now, int):
         raise VaultUnreachable("sys/health does not give Vault's time, which dates heartbeats")
     return now + 1  # Vault truncates to whole seconds
+
+
+# Former names, which are released.
+split = split_mount_and_path

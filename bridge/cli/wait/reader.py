@@ -9,19 +9,26 @@ from math import inf
 
 import click
 
-from bridge.cli.wait.follow import Verdicts, exit_code
-from bridge.cli.wait.locations import DENIED, NO_STATUS, POLICY, instance_folders, split, vault_time
-from bridge.cli.wait.trigger import Triggers
+from bridge.cli.wait.follow import Verdicts, wait_exit_code
+from bridge.cli.wait.locations import (
+    NO_STATUS_HINT,
+    PERMISSION_ERRORS,
+    READER_POLICY_HINT,
+    instance_folders,
+    split_mount_and_path,
+    vault_time,
+)
+from bridge.cli.wait.trigger import TriggerWriter
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import KvDocument
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
     SECRETS,
-    Heartbeat,
+    HeartbeatDocument,
     Index,
     SecretStatus,
     Version,
@@ -29,15 +36,15 @@ from bridge.report.vault_status.documents import (
 )
 from bridge.report.vault_status.next_read import with_next_read
 from bridge.report.vault_status.verdict import (
-    Goal,
-    Instance,
-    Result,
-    Verdict,
+    InstanceDocuments,
+    WaitGoal,
+    WaitResult,
+    WaitVerdict,
     changes_a_value,
-    judge,
+    wait_verdicts,
 )
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, Stored
+from bridge.servers.vault.documents import Documents, StoredDocument
 from bridge.sources.kv.metadata import read_document
 from bridge.sources.kv.source import KvPath
 
@@ -47,7 +54,7 @@ _NUMBERED = ("kv", "kv.lease", "")
 """The source types whose versions Vault numbers. An older bridge reports no type."""
 
 
-class Reader:
+class RotationStatusReader:
     """Reads the status of one path. Every method raises ``VaultError``.
 
     Args:
@@ -65,11 +72,11 @@ class Reader:
         warn: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._vault, self._path, self._required_instances = vault, path, frozenset(instances)
-        self._mount, self._path_in_mount, engine = split(vault, path)
-        self._locations = [split(vault, prefix)[:2] for prefix in prefixes]
+        self._mount, self._path_in_mount, engine = split_mount_and_path(vault, path)
+        self._locations = [split_mount_and_path(vault, prefix)[:2] for prefix in prefixes]
         self._locations = self._locations or self._default_locations(engine)
-        self._indexes: dict[str, tuple[Stored, Stored]] = {}
-        self._triggers = Triggers(vault, path, warn)
+        self._indexes: dict[str, tuple[StoredDocument, StoredDocument]] = {}
+        self._triggers = TriggerWriter(vault, path, warn)
         self._has_waited = False
         self._started = inf
         self._is_role = engine != "kv2" and (self._is_named_as_role() or self._is_listed_as_role())
@@ -83,7 +90,7 @@ class Reader:
         """The locations of the status, as ``MOUNT/PREFIX``."""
         return [f"{mount}/{prefix}" for mount, prefix in self._locations]
 
-    def goal(self, version: int | None, *, until_unused: bool) -> Goal:
+    def goal(self, version: int | None, *, until_unused: bool) -> WaitGoal:
         """Return the goal for a version, by default the current one."""
         if self._is_role:
             if version is None:  # else a status from before the rotation would count as success
@@ -91,30 +98,32 @@ class Reader:
                     "Vault does not number the credentials of a role: wait for the path of its"
                     " `lease.rotate_on`, or give the generation as --version"
                 )
-            return Goal(self._path, Version(version, ""), None, until_unused)
+            return WaitGoal(self._path, Version(version, ""), None, until_unused)
         document = self._metadata()
         wanted = _find_version(document, version or document.current)
         if wanted is None:
             missing = f"no version {version}" if version else "nothing"
             raise VaultRefused(Reason.NO_VERSION, f"Vault has {missing} at {self._path}")
         current = _find_version(document, document.current)
-        age = vault_time(self._vault) - moment(wanted.created)
-        is_request = self._is_request()
-        return Goal(self._path, wanted, current, until_unused, is_request=is_request, age=age)
+        age = vault_time(self._vault) - parse_seconds(wanted.created)
+        is_request = self._is_rotate_on_path()
+        return WaitGoal(self._path, wanted, current, until_unused, is_request=is_request, age=age)
 
-    def poll(self, goal: Goal) -> Verdicts:
+    def poll(self, goal: WaitGoal) -> Verdicts:
         """Return the current verdicts. A success after waiting is confirmed by a new trigger."""
         verdicts = self._read_verdicts(goal)
-        if exit_code(verdicts) == Exit.DONE and self._has_waited and self._triggers.forget():
+        if wait_exit_code(verdicts) == Exit.DONE and self._has_waited and self._triggers.reset():
             # Another instance, or a task, may have failed since it answered the first trigger.
             self._has_waited = False
             return self._read_verdicts(goal)
         return verdicts
 
-    def _read_verdicts(self, goal: Goal) -> Verdicts:
+    def _read_verdicts(self, goal: WaitGoal) -> Verdicts:
         now = vault_time(self._vault)
         self._started = min(self._started, now)
-        statuses = [(name, self._with_answer(entry)) for name, entry in self._read_instances(now)]
+        statuses = [
+            (name, self._with_trigger_answer(entry)) for name, entry in self._read_instances(now)
+        ]
         if not self._is_role:  # last, so that a version written meanwhile is noticed
             document = self._metadata()
             readable = KvPath("", self._mount, self._path_in_mount).versions(document, now)
@@ -123,26 +132,28 @@ class Reader:
                 if goal.is_request:
                     message = "the request was deleted in Vault"
                 to_do = "write a new version; one that is not destroyed can also be undeleted"
-                return {("", ""): Verdict(Result.HELD, message, to_do, inf)}
+                return {("", ""): WaitVerdict(WaitResult.HELD, message, to_do, inf)}
             goal = replace(goal, current=_find_version(document, document.current))
-        instances = [entry for _, entry in statuses if isinstance(entry, Instance)]
+        instances = [entry for _, entry in statuses if isinstance(entry, InstanceDocuments)]
         changed = any(changes_a_value(goal, instance) for instance in instances)
         goal = replace(goal, changed_elsewhere=changed)
         verdicts = {
             (name, secret): verdict
             for name, entry in statuses
-            for secret, verdict in self._judge(goal, entry).items()
+            for secret, verdict in self._verdicts_of_instance(goal, entry).items()
         }
         self._has_waited |= any(
-            verdict.result in (Result.ROLLING, Result.HELD, Result.AWAY)
+            verdict.result in (WaitResult.ROLLING, WaitResult.HELD, WaitResult.AWAY)
             for verdict in verdicts.values()
         )
-        return verdicts | self._absent_verdicts(verdicts, {name for name, _ in statuses})
+        return verdicts | self._missing_instance_verdicts(verdicts, {name for name, _ in statuses})
 
-    def _judge(self, goal: Goal, instance: Instance | Verdict) -> dict[str, Verdict]:
-        if isinstance(instance, Verdict):
+    def _verdicts_of_instance(
+        self, goal: WaitGoal, instance: InstanceDocuments | WaitVerdict
+    ) -> dict[str, WaitVerdict]:
+        if isinstance(instance, WaitVerdict):
             return {"": instance}
-        verdicts = judge(goal, instance)
+        verdicts = wait_verdicts(goal, instance)
         trigger = instance.heartbeat.trigger if instance.heartbeat else None
         if trigger and self._triggers.was_written(trigger):
             return verdicts  # they rest on a read that followed the question
@@ -151,43 +162,49 @@ class Reader:
             for secret, verdict in verdicts.items()
         }
 
-    def _with_answer(self, instance: Instance | Verdict) -> Instance | Verdict:
+    def _with_trigger_answer(
+        self, instance: InstanceDocuments | WaitVerdict
+    ) -> InstanceDocuments | WaitVerdict:
         """Write an instance's trigger, and record whether its heartbeat answers it."""
-        if isinstance(instance, Verdict) or instance.heartbeat is None:
+        if isinstance(instance, WaitVerdict) or instance.heartbeat is None:
             return instance
         trigger = instance.heartbeat.trigger
         if trigger is None:
             return instance
-        self._triggers.ask(trigger)
+        self._triggers.write_once(trigger)
         return replace(instance, answered=self._triggers.is_answered(trigger))
 
-    def _absent_verdicts(
+    def _missing_instance_verdicts(
         self, verdicts: Verdicts, present: set[str]
-    ) -> dict[tuple[str, str], Verdict]:
+    ) -> dict[tuple[str, str], WaitVerdict]:
         """Return a verdict for each required instance that does not report on the path."""
-        reporting = {name for (name, _), v in verdicts.items() if v.result != Result.SKIPPED}
+        reporting = {name for (name, _), v in verdicts.items() if v.result != WaitResult.SKIPPED}
         if self._required_instances:
             return {
-                (name, ""): Verdict(Result.HELD, f"it does not mirror {self._path}", _SEE_LIST)
+                (name, ""): WaitVerdict(
+                    WaitResult.HELD, f"it does not mirror {self._path}", _SEE_LIST
+                )
                 if name in present
-                else Verdict(Result.AWAY, "it has no status", NO_STATUS)
+                else WaitVerdict(WaitResult.AWAY, "it has no status", NO_STATUS_HINT)
                 for name in self._required_instances - reporting
             }
         if reporting:
             return {}
-        to_do = _SEE_LIST if present else NO_STATUS
-        return {("", ""): Verdict(Result.HELD, f"nothing mirrors {self._path}", to_do)}
+        to_do = _SEE_LIST if present else NO_STATUS_HINT
+        return {("", ""): WaitVerdict(WaitResult.HELD, f"nothing mirrors {self._path}", to_do)}
 
-    def _read_instances(self, now: float) -> Iterator[tuple[str, Instance | Verdict]]:
+    def _read_instances(self, now: float) -> Iterator[tuple[str, InstanceDocuments | WaitVerdict]]:
         folders = instance_folders(self._vault, self._locations, self._required_instances)
         for label, mount, folder in folders:
             try:
                 yield label, self._read_instance(mount, folder, now)
             except VaultRefused as error:
                 message = f"it may mirror the path, and its status cannot be read: {error}"
-                yield label, Verdict(Result.AWAY, message, POLICY, inf)
+                yield label, WaitVerdict(WaitResult.AWAY, message, READER_POLICY_HINT, inf)
 
-    def _read_instance(self, mount: str, folder: str, now: float) -> Instance | Verdict:
+    def _read_instance(
+        self, mount: str, folder: str, now: float
+    ) -> InstanceDocuments | WaitVerdict:
         store, full_path = self._store(mount), f"{mount}/{folder}"
         stored_heartbeat = store.read(f"{folder}/{HEARTBEAT}")
         cached = self._indexes.get(full_path)
@@ -198,9 +215,14 @@ class Reader:
         ):
             cached = self._indexes[full_path] = stored_heartbeat, store.read(f"{folder}/{INDEX}")
         if not stored_heartbeat.version and not cached[1].version:
-            return Verdict(Result.SKIPPED, "it is retired: it has no heartbeat and no index")
-        heartbeat, index = parse(Heartbeat, stored_heartbeat.data), parse(Index, cached[1].data)
-        return Instance(
+            return WaitVerdict(
+                WaitResult.SKIPPED, "it is retired: it has no heartbeat and no index"
+            )
+        heartbeat, index = (
+            parse(HeartbeatDocument, stored_heartbeat.data),
+            parse(Index, cached[1].data),
+        )
+        return InstanceDocuments(
             folder=full_path,
             heartbeat=heartbeat,
             age=now - stored_heartbeat.created,
@@ -220,11 +242,13 @@ class Reader:
         """Return whether a status lists the path as a role; the token may not see that engine."""
         return any(s.source == self._path and s.kind not in _NUMBERED for s in self._statuses())
 
-    def _is_request(self) -> bool:
+    def _is_rotate_on_path(self) -> bool:
         return {status.rotate_on for status in self._statuses()} == {self._path}
 
     def _statuses(self) -> Iterator[SecretStatus]:
-        instances = (entry for _, entry in self._read_instances(0.0) if isinstance(entry, Instance))
+        instances = (
+            entry for _, entry in self._read_instances(0.0) if isinstance(entry, InstanceDocuments)
+        )
         return (status for entry in instances for status in entry.secrets.values() if status)
 
     def _default_locations(self, engine: str) -> list[tuple[str, str]]:
@@ -232,7 +256,7 @@ class Reader:
         may_be_kv = engine == "kv2" or not (engine or self._is_named_as_role())
         mounts = [self._mount, default.mount] if may_be_kv else [default.mount]
         for mount in dict.fromkeys(mounts):
-            with suppress(*DENIED):
+            with suppress(*PERMISSION_ERRORS):
                 self._store(mount).names(f"{default.prefix}/")
                 usable.append(mount)
         return [(mount, default.prefix) for mount in usable or mounts[:1]]
@@ -255,3 +279,7 @@ class Reader:
 def _find_version(document: KvDocument, number: int) -> Version | None:
     kv_version = document.versions.get(number)
     return Version(number, kv_version.created) if kv_version else None
+
+
+# Former names, which are released.
+Reader = RotationStatusReader

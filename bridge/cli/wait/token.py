@@ -7,9 +7,9 @@ from contextlib import suppress
 from math import inf
 
 from bridge.cli.wait.follow import Verdicts
-from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultUnreachable
-from bridge.model.text.times import largest_unit, moment, timestamp
-from bridge.report.vault_status.verdict import Result, Verdict
+from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultUnreachable
+from bridge.model.text.times import parse_seconds, rounded_duration_text, timestamp
+from bridge.report.vault_status.verdict import WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault import Vault
 from bridge.servers.vault.http import HttpError, Json
@@ -20,10 +20,12 @@ _RENEW_BELOW = 300.0
 _ROUNDING = 2.0
 """Seconds by which the expiry may be misjudged, since Vault reports whole seconds."""
 
-_LONGER = "a token that lasts as long as the rotation, or that Vault renews for that long"
+_LONGER_LIFETIME_HINT = (
+    "a token that lasts as long as the rotation, or that Vault renews for that long"
+)
 
 
-class UsersToken:
+class UserTokenRenewer:
     """Renews the token of a session. A refused lookup or renewal is no error.
 
     Only a token that is running out is renewed, and only to the TTL that it was created with. So it
@@ -38,29 +40,31 @@ class UsersToken:
         self._expires = inf  # on the boot clock
         self._expire_time = 0.0  # on Vault's clock
         self._has_polled = False
-        self._keep()
+        self._renew_if_due()
 
     def warning(self, timeout: float) -> str:
         """Return a warning if the token will expire within the timeout despite renewals."""
         left = self._expires - boot_clock()
         if left >= timeout:
             return ""
-        end = None
+        expiry = None
         with suppress(VaultUnreachable):
-            end = self._vault.token_end()
-        if end is None:
+            expiry = self._vault.token_expiry()
+        if expiry is None:
             return ""
-        left += end.at - self._expire_time
+        left += expiry.at - self._expire_time
         if left >= timeout:
             return ""
         return (
-            f"The token expires in {largest_unit(max(left, 0))} ({timestamp(end.at)}), and Vault"
-            f" does not renew it further. If the rotation is not over by then, use {_LONGER}."
+            f"The token expires in {rounded_duration_text(max(left, 0))} "
+            f"({timestamp(expiry.at)}), and Vault"
+            " does not renew it further. If the rotation is not over by then, "
+            f"use {_LONGER_LIFETIME_HINT}."
         )
 
     def poll(self, poll: Callable[[], Verdicts]) -> Verdicts:
         """Renew the token if that is due, then poll. The token's end becomes the only verdict."""
-        self._keep()
+        self._renew_if_due()
         try:
             verdicts = poll()
         except LoginRefused:
@@ -70,12 +74,12 @@ class UsersToken:
                 message = "Vault no longer accepts the token: it has expired, or was revoked"
             else:
                 raise
-            to_do = f"wait again, with {_LONGER}. The rotation goes on without `wait`"
-            return {("", ""): Verdict(Result.AWAY, message, to_do, inf)}
+            to_do = f"wait again, with {_LONGER_LIFETIME_HINT}. The rotation goes on without `wait`"
+            return {("", ""): WaitVerdict(WaitResult.AWAY, message, to_do, inf)}
         self._has_polled = True
         return verdicts
 
-    def _keep(self) -> None:
+    def _renew_if_due(self) -> None:
         if boot_clock() < self._lookup_due:
             return
         try:
@@ -88,7 +92,7 @@ class UsersToken:
         except (HttpError, NotVault):  # a gateway may block these paths
             if self._expires == inf:
                 self._lookup_due = inf  # without its TTL, a renewal might shorten it
-        except (VaultUnreachable, *NOT_UNDERSTOOD):
+        except (VaultUnreachable, *PARSE_ERRORS):
             pass  # the next poll tries again
 
     def _look_up(self) -> Json:
@@ -96,6 +100,6 @@ class UsersToken:
         token: Json = self._api.lookup_self()["data"]
         if token.get("expire_time"):
             self._expires = now + token["ttl"]
-            self._expire_time = moment(token["expire_time"])
+            self._expire_time = parse_seconds(token["expire_time"])
         self._lookup_due = now + max((self._expires - now) / 4, 1.0)
         return token

@@ -6,15 +6,15 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.report.vault_status.documents import TriggerEntry
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, Stored, WrittenMeanwhile, mount_of
+from bridge.servers.vault.documents import CheckAndSetFailed, Documents, StoredDocument, mount_of
 
 _TRIES = 10
 
 
-class Triggers:
+class TriggerWriter:
     """Writes triggers for one path, and tracks the answers. Methods raise ``VaultUnreachable``.
 
     Args:
@@ -34,7 +34,7 @@ class Triggers:
         if full_path in self._refused:
             return True
         try:
-            read_at = instant(trigger.seen) / 1e9
+            read_at = parse_nanoseconds(trigger.seen) / 1e9
         except ValueError:  # the bridge has read no version of it yet
             return False
         return read_at >= self._written_at[full_path]
@@ -43,7 +43,7 @@ class Triggers:
         """Return whether Vault has accepted our write to a trigger."""
         return f"{trigger.mount}/{trigger.path}" in self._written_at
 
-    def ask(self, trigger: TriggerEntry) -> None:
+    def write_once(self, trigger: TriggerEntry) -> None:
         """Write a trigger, unless it was written since the last ``forget``, or refused."""
         full_path = f"{trigger.mount}/{trigger.path}"
         if full_path in self._written_at or full_path in self._refused:
@@ -55,10 +55,14 @@ class Triggers:
         except _NoTrigger as error:
             self._refuse(full_path, str(error))
 
-    def forget(self) -> bool:
-        """Let ``ask`` write again; return whether any trigger was written."""
+    ask = write_once  # released name
+
+    def reset(self) -> bool:
+        """Let ``write_once`` write again; return whether any trigger was written."""
         written, self._written_at = self._written_at, {}
         return bool(written)
+
+    forget = reset  # released name
 
     def _refuse(self, full_path: str, why: str) -> None:
         self._refused.add(full_path)
@@ -73,7 +77,7 @@ class Triggers:
         store = Documents(self._vault.session, trigger.mount)
         for _ in range(_TRIES):
             current = self._read_current(store, trigger.path)
-            with suppress(WrittenMeanwhile):  # by another `wait`
+            with suppress(CheckAndSetFailed):  # by another `wait`
                 cas = current.version if current else None
                 return store.write(trigger.path, {"paths": [self._path]}, cas).created
         raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
@@ -88,7 +92,7 @@ class Triggers:
         if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
             raise _NoTrigger("it is not a path in a KV v2 mount")
 
-    def _read_current(self, store: Documents, path: str) -> Stored | None:
+    def _read_current(self, store: Documents, path: str) -> StoredDocument | None:
         """Return the trigger's current version; None if it is unreadable but named as a trigger."""
         has_trigger_name = path.endswith("trigger")
         try:
@@ -104,3 +108,7 @@ class Triggers:
 
 class _NoTrigger(Exception):
     """The trigger path in a heartbeat is not safe to write."""
+
+
+# Former names, which are released.
+Triggers = TriggerWriter

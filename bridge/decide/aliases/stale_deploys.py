@@ -23,31 +23,34 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, one_by_one, total
+from bridge.decide.decision import Decision, independent_chains, merge_decisions
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.put_back import put_back_steps, who_asks
-from bridge.decide.rollout.step import Services
+from bridge.decide.rollout.binding.restored_files import (
+    steps_for_restored_file,
+    why_service_gets_secret,
+)
+from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.services.retired import (
-    HandMade,
-    RetiredUse,
+    HandMadeIdsByName,
+    RetiredVersionUse,
     hand_made_by_name,
     is_rolled_back_by_swarm,
     last_rollout,
-    retired_use,
+    latest_retired_use,
 )
 from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.swarm.service import Service, UpdateState
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import DEPLOY
 
-WARNING_LASTS = 86400.0
+WARNING_DURATION = 86400.0
 """Seconds for which a stale deploy is shown."""
 
 _WHY_PUT_BACK = {
@@ -58,7 +61,7 @@ _WHY_PUT_BACK = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Case:
+class _ServiceSecret:
     """One service with regard to one secret.
 
     Attributes:
@@ -68,13 +71,15 @@ class _Case:
     """
 
     service: Service
-    target: Target
+    target: SecretTarget
     binding: Binding
     context: Context
-    hand_made: HandMade
+    hand_made: HandMadeIdsByName
 
 
-def stale_deploys(targets: Iterable[Target], services: Services, context: Context) -> Decision:
+def plan_stale_deploy_reports(
+    targets: Iterable[SecretTarget], services: RolloutDecision, context: Context
+) -> Decision:
     """Return the labels to write, a hold for each lost release, and a notice for each deploy."""
     decisions = []
     hand_made = hand_made_by_name(context.swarm)
@@ -82,139 +87,153 @@ def stale_deploys(targets: Iterable[Target], services: Services, context: Contex
         if target.mirrors:
             for rollout in services.users[target.secret.name]:
                 binding = rollout.bindings[target.secret.name]
-                decision = _decide(_Case(rollout.service, target, binding, context, hand_made))
+                decision = _report_stale_deploy(
+                    _ServiceSecret(rollout.service, target, binding, context, hand_made)
+                )
                 if decision:
-                    decisions.append(decision.about(target.secret.name))
+                    decisions.append(decision.for_secret(target.secret.name))
             if notes := tuple(_forget_former_users(target, services, context)):
-                decisions.append(Decision(chains=one_by_one(*notes)).about(target.secret.name))
-    return total(decisions)
+                decisions.append(
+                    Decision(chains=independent_chains(*notes)).for_secret(target.secret.name)
+                )
+    return merge_decisions(decisions)
 
 
 def _forget_former_users(
-    target: Target, services: Services, context: Context
+    target: SecretTarget, services: RolloutDecision, context: Context
 ) -> Iterator[Annotate]:
     """Drop the labels of services that are rid of the secret, and may get it again one day."""
-    recorded_ids = {service_id for version in target.own for service_id in version.deploys}
+    recorded_ids = {service_id for version in target.all_versions for service_id in version.deploys}
     if not recorded_ids:
         return
     user_ids = {rollout.service.id for rollout in services.users[target.secret.name]}
     for service_id in sorted(recorded_ids - user_ids):
         service = context.swarm.service_by_id.get(service_id)
         # Swarm may still roll an unfinished update back.
-        if service and not (service.torn or service.returns_to):
+        if service and not (service.torn or service.rollback_secret_ids):
             yield from _forget_deploy(target, service, "is without the secret")
 
 
-def _decide(case: _Case) -> Decision | None:
+def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     context = case.context
     deploy = _stored_deploy(case)
     new_label = None
 
     # A pending rollback may be about to make a retired version usable again.
-    rollback_request = context.swarm.wish_to(Do.ROLLBACK, case.target.secret.name)
+    rollback_request = context.swarm.pending_request(
+        RequestCommand.ROLLBACK, case.target.secret.name
+    )
     if not (case.service.torn or rollback_request):
         deploy, new_label = _latest_deploy(case, deploy)
     if deploy is None:
         return None
-    if new_label is None and _is_replaced(case, deploy):
+    if new_label is None and _is_superseded_by_deploy(case, deploy):
         notes = _forget_deploy(case.target, case.service, "names the secret")
-        return Decision(chains=one_by_one(*notes))
+        return Decision(chains=independent_chains(*notes))
 
     holds = []
     if _is_release_lost(case, deploy):
-        holds.append(case.binding.held(Reason.RELEASE_ROLLED_BACK, _lost_text(deploy)))
+        holds.append(
+            case.binding.make_hold(Reason.RELEASE_ROLLED_BACK, _lost_release_message(deploy))
+        )
 
     notices = []
-    warning_ends = moment(deploy.at) + WARNING_LASTS
+    warning_ends = parse_seconds(deploy.at) + WARNING_DURATION
     lasts = context.now < warning_ends or (case.service.stack and not deploy.named)
     if lasts and not _is_corrected(case, deploy):
-        steps = () if deploy.named else put_back_steps(case.binding)
-        message = _stale_text(case, deploy)
+        steps = () if deploy.named else steps_for_restored_file(case.binding)
+        message = _stale_deploy_message(case, deploy)
         waits = _awaits_repair(case, deploy)
-        notices.append(case.binding.held(Reason.STALE_DEPLOY, message, waits=waits, steps=steps))
+        notices.append(
+            case.binding.make_hold(Reason.STALE_DEPLOY, message, waits=waits, steps=steps)
+        )
     return Decision(
-        chains=one_by_one(new_label),
+        chains=independent_chains(new_label),
         holds=tuple(holds),
         notices=tuple(notices),
         wake=(warning_ends,),
     )
 
 
-def _awaits_repair(case: _Case, deploy: StaleDeploy) -> bool:
+def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether the deploy is why the service is not on the newest version."""
     newest = case.target.mirrors[0]
     if newest.created >= deploy.started:
         return False  # a later rotation rolls the service anyway
     finished_at = newest.rolled_at(case.service.id)
-    return finished_at is None or finished_at < moment(deploy.at)
+    return finished_at is None or finished_at < parse_seconds(deploy.at)
 
 
-def _is_replaced(case: _Case, deploy: StaleDeploy) -> bool:
+def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether a later deploy has named the secret, and Swarm has carried it out."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
     if service.torn or deploy.named in aliases:
         return False
-    if service.update not in (None, UpdateState.COMPLETED) or _stale_use(case):
+    if service.update not in (None, UpdateState.COMPLETED) or _find_stale_use(case):
         return False
     if (service.update_started or service.written) <= deploy.started:
         return False
     if _was_deployed_on_alias(case):
         return True
     # A deploy with `render` looks like any other update, so it ends no warning of the first day.
-    is_old = case.context.now >= moment(deploy.at) + WARNING_LASTS
+    is_old = case.context.now >= parse_seconds(deploy.at) + WARNING_DURATION
     return is_old and not deploy.named and seems_redeployed_with_same_files(service)
 
 
-def _was_deployed_on_alias(case: _Case) -> bool:
+def _was_deployed_on_alias(case: _ServiceSecret) -> bool:
     """Return whether the spec has all its files, and names the alias because a deploy does."""
     binding = case.binding
     if not binding.on_alias or binding.files.adds:
         return False
     # The bridge's own repair names the alias too, if the version has no other Docker secret.
-    repair_ids = {file.id for version in case.target.own for file in version.available.values()}
+    repair_ids = {
+        file.id for version in case.target.all_versions for file in version.available_files.values()
+    }
     named_ids = {ref.docker_id or ref.secret_id for ref in binding.files.references}
     return not named_ids <= repair_ids or seems_redeployed_with_same_files(case.service)
 
 
-def _forget_deploy(target: Target, service: Service, outcome: str) -> Iterator[Annotate]:
+def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iterator[Annotate]:
     """Drop the labels, or the warning would return when a rotation takes the alias away."""
     why = f"a later deploy of {service.name} {outcome}"
-    for version in target.own:
+    for version in target.all_versions:
         if service.id in version.deploys:
             label = frozenset({DEPLOY + service.id})
-            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=label)
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=label)
 
 
-def _is_corrected(case: _Case, deploy: StaleDeploy) -> bool:
+def _is_corrected(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether the advice was followed, as far as the swarm and the configuration show."""
     if not deploy.named:
         return _was_deployed_on_alias(case)
     return bool(case.target.secret.aliases) and not deploy.aliased
 
 
-def _stale_use(case: _Case) -> RetiredUse | None:
-    use = retired_use(case.service, case.target, case.context.swarm, case.hand_made)
-    return use or _taken_away(case)
+def _find_stale_use(case: _ServiceSecret) -> RetiredVersionUse | None:
+    use = latest_retired_use(case.service, case.target, case.context.swarm, case.hand_made)
+    return use or _deploy_that_dropped_file(case)
 
 
-def _taken_away(case: _Case) -> RetiredUse | None:
+def _deploy_that_dropped_file(case: _ServiceSecret) -> RetiredVersionUse | None:
     """Return the deploy that has left a service without a file that it had; None if none has."""
     service, binding = case.service, case.binding
     if binding.is_rollback or not binding.swap:
         return None
     if not has_lost_a_file(service, binding.files, case.target, case.context.swarm):
         return None
-    return RetiredUse(name="", started=service.update_started or service.written, in_spec=True)
+    return RetiredVersionUse(
+        name="", started=service.update_started or service.written, in_spec=True
+    )
 
 
-def _stored_deploy(case: _Case) -> StaleDeploy | None:
+def _stored_deploy(case: _ServiceSecret) -> StaleDeploy | None:
     service_id = case.service.id
-    deploys = [v.deploys[service_id] for v in case.target.own if service_id in v.deploys]
+    deploys = [v.deploys[service_id] for v in case.target.all_versions if service_id in v.deploys]
     return max(deploys, key=lambda deploy: (deploy.started, deploy.rolled_back), default=None)
 
 
 def _latest_deploy(
-    case: _Case, stored: StaleDeploy | None
+    case: _ServiceSecret, stored: StaleDeploy | None
 ) -> tuple[StaleDeploy | None, Annotate | None]:
     """Return the latest stale deploy, and the action that records it if it is new."""
     service = case.service
@@ -225,9 +244,10 @@ def _latest_deploy(
         deploy = replace(stored, rolled_back=True)
         return deploy, _record_deploy(case, deploy, Reason.RELEASE_ROLLED_BACK)
     if service.stack or is_rolled_back_by_swarm(service):
-        use = _stale_use(case)
+        use = _find_stale_use(case)
     else:
-        use = _taken_away(case)  # no stack file would repeat a manual change of the version
+        # no stack file would repeat a manual change of the version
+        use = _deploy_that_dropped_file(case)
     if use is None:
         return stored, None
     if stored is None or _is_another_deploy(case, use, stored):
@@ -248,7 +268,7 @@ def _latest_deploy(
     return stored, None
 
 
-def _is_another_deploy(case: _Case, use: RetiredUse, stored: StaleDeploy) -> bool:
+def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
     """Return whether a use is a new deploy; repeating one that changes nothing is not."""
     if use.started <= stored.started:
         return False
@@ -257,17 +277,17 @@ def _is_another_deploy(case: _Case, use: RetiredUse, stored: StaleDeploy) -> boo
     if stored.rolled_back:
         return use.in_spec  # else these are the tasks of the update that was rolled back
     _, rolled_at = last_rollout(case.service, case.target)
-    noticed = moment(stored.at)
+    noticed = parse_seconds(stored.at)
     # The same name again is news only after a repair, or once the notice has expired.
-    return rolled_at >= noticed or case.context.now >= noticed + WARNING_LASTS
+    return rolled_at >= noticed or case.context.now >= noticed + WARNING_DURATION
 
 
-def _follows_a_rollback(case: _Case, stored: StaleDeploy | None) -> bool:
+def _follows_a_rollback(case: _ServiceSecret, stored: StaleDeploy | None) -> bool:
     _, rolled_at = last_rollout(case.service, case.target)
-    return stored is not None and stored.rolled_back and rolled_at < moment(stored.at)
+    return stored is not None and stored.rolled_back and rolled_at < parse_seconds(stored.at)
 
 
-def _is_release_lost(case: _Case, deploy: StaleDeploy) -> bool:
+def _is_release_lost(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     service = case.service
     if deploy.rolled_back:
         return is_rolled_back_by_swarm(service) and service.update_started == deploy.started
@@ -277,23 +297,23 @@ def _is_release_lost(case: _Case, deploy: StaleDeploy) -> bool:
     return deploy.repeats and is_trying and named is not None and named.id in service.secret_ids
 
 
-def _record_deploy(case: _Case, deploy: StaleDeploy, reason: Reason) -> Annotate:
+def _record_deploy(case: _ServiceSecret, deploy: StaleDeploy, reason: Reason) -> Annotate:
     service = case.service
-    why = _stale_text(case, deploy)
+    why = _stale_deploy_message(case, deploy)
     if deploy.rolled_back:
-        why = f"{service.name}: {_lost_text(deploy)}"
+        why = f"{service.name}: {_lost_release_message(deploy)}"
     put = {DEPLOY + service.id: deploy.write()}
-    return Annotate.on(case.target.mirrors[0], reason=reason, why=why, put=put)
+    return Annotate.for_version(case.target.mirrors[0], reason=reason, why=why, put=put)
 
 
-def _lost_text(deploy: StaleDeploy) -> str:
+def _lost_release_message(deploy: StaleDeploy) -> str:
     fault = f"named the retired {deploy.named}" if deploy.named else "lacked the secret"
     return (
         f"Swarm rolled back a deploy that {fault}, so none of that deploy's changes are in effect"
     )
 
 
-def _stale_text(case: _Case, deploy: StaleDeploy) -> str:
+def _stale_deploy_message(case: _ServiceSecret, deploy: StaleDeploy) -> str:
     effect = f"gave {case.service.name} the retired {deploy.named}"
     if not deploy.named:
         effect = f"took {case.target.secret.name} away from {case.service.name}"
@@ -304,7 +324,14 @@ def _stale_text(case: _Case, deploy: StaleDeploy) -> str:
     if deploy.named:
         return text
     repair = "will put" if case.binding.files.adds else "has put"
-    return f"{text}, and the bridge {repair} the file back{_WHY_PUT_BACK[who_asks(case.binding)]}"
+    return (
+        f"{text}, and the bridge {repair} the file "
+        f"back{_WHY_PUT_BACK[why_service_gets_secret(case.binding)]}"
+    )
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+stale_deploys = plan_stale_deploy_reports

@@ -4,33 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from bridge.decide.context import Context, backoff_of, trying_again
-from bridge.decide.decision import NOTHING, Decision, one_by_one, total
+from bridge.decide.context import Context, backoff_hold, backoff_of
+from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains, merge_decisions
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
-from bridge.decide.rollout.step import Services
-from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
-from bridge.decide.versions.approvals import passes_windows
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import untried_by
+from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
+from bridge.decide.rollout.step import RolloutDecision
+from bridge.decide.versions.aliases import AliasState, services_using_aliases, why_value_unavailable
+from bridge.decide.versions.approvals import is_approved_outside_windows
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.step import (
     Shell,
     Step,
     Steps,
 )
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.configuration.window import opening_of
+from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.releases import failed_release
-from bridge.model.swarm.service import MOVING, PAUSED, Kind, Service
+from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS, Service, ServiceMode
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -38,31 +38,37 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ALIASED
 
 
-def switch_aliases(targets: Sequence[Target], services: Services, context: Context) -> Decision:
+def plan_alias_switches(
+    targets: Sequence[SecretTarget], services: RolloutDecision, context: Context
+) -> Decision:
     """Return the switches that are due, with a hold for each secret whose aliases are behind."""
     actions = (action for chain in services.decision.chains for action in chain)
     # Waking an updater replaces the previous spec too, so the switch need not write that label.
     updated = {a.service_id for a in actions if isinstance(a, RollService | WakeUpdater)}
-    decisions = [Decision(notices=tuple(_unmanaged(targets, context)))]
+    decisions = [Decision(notices=tuple(_unmanaged_alias_warnings(targets, context)))]
     for target in targets:
         aliases = services.aliases.get(target.secret.name)
         if aliases is None or target.unread:
             continue
-        decisions.append(Decision(chains=one_by_one(*_alias_records(target, context))))
-        decisions.append(Decision(chains=one_by_one(*_adopted_as_alias(target, context))))
+        decisions.append(
+            Decision(chains=independent_chains(*_record_existing_aliases(target, context)))
+        )
+        decisions.append(
+            Decision(chains=independent_chains(*_turn_adopted_into_alias(target, context)))
+        )
         if aliases.due and (aliases.missing or aliases.outdated or aliases.unchanged):
             rollouts = {
                 rollout.service.id: rollout for rollout in services.users[target.secret.name]
             }
-            switch = _Switch(target, aliases, aliases.due, rollouts, context)
+            switch = _AliasSwitch(target, aliases, aliases.due, rollouts, context)
             decisions.append(switch.decide(updated))
-        elif hold := _why_behind(target, aliases, services, context):
+        elif hold := _outdated_alias_hold(target, aliases, services, context):
             decisions.append(Decision(holds=(hold,)))
-        decisions.append(Decision(holds=tuple(_never_verified(target, context))))
-    return total(decisions)
+        decisions.append(Decision(holds=tuple(_interrupted_verification_holds(target, context))))
+    return merge_decisions(decisions)
 
 
-def _unrecorded(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
+def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
     """Return the file of each alias that holds a version and is not in its label, by id."""
     return {
         alias.id: alias.file
@@ -72,27 +78,29 @@ def _unrecorded(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
     }
 
 
-def _alias_records(target: Target, context: Context) -> Iterator[Annotate]:
+def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Record the aliases of an earlier release, or of a switch that was cut short.
 
     A clean-up may remove an alias as soon as no spec names it, while tasks still have it.
     """
-    for version in target.own:
-        if unrecorded := _unrecorded(version, context.swarm):
+    for version in target.all_versions:
+        if unrecorded := _unrecorded_aliases(version, context.swarm):
             put = {ALIASED: former_aliases_label(version.former_aliases, unrecorded)}
             why = "it records the alias that holds it"
-            yield Annotate.on(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
+            yield Annotate.for_version(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
 
 
-def _never_verified(target: Target, context: Context) -> Iterator[Hold]:
+def _interrupted_verification_holds(target: SecretTarget, context: Context) -> Iterator[Hold]:
     """Yield a hold if deploys keep interrupting a rollout before it can be verified."""
     newest = target.mirrors[0] if target.mirrors else None
     for (service_id, version_id), trial in context.memory.trials.items():
         service = context.swarm.service_by_id.get(service_id)
-        if not (service and newest and newest.id == version_id) or newest.rolled(service_id):
+        if not (service and newest and newest.id == version_id) or newest.finished_rollout_to(
+            service_id
+        ):
             continue
         limit = (
-            max(context.rollout.bake_for(service.unhealthy_after), service.monitor)
+            max(context.rollout.bake_and_proof_seconds(service.unhealthy_after), service.monitor)
             + context.rollout.timeout
         )
         if trial.earlier > limit:
@@ -103,17 +111,19 @@ def _never_verified(target: Target, context: Context) -> Iterator[Hold]:
             yield Hold(secret=target.secret.name, reason=Reason.ALIAS_OUTDATED, message=message)
 
 
-def _why_behind(
-    target: Target, aliases: Aliases, services: Services, context: Context
+def _outdated_alias_hold(
+    target: SecretTarget, aliases: AliasState, services: RolloutDecision, context: Context
 ) -> Hold | None:
     """Return the hold of an alias that lacks the newest version, although no switch is due."""
-    if hold := _awaits_proof(target, aliases, services, context):
+    if hold := _awaiting_proof_hold(target, aliases, services, context):
         return hold
-    return None if services.users[target.secret.name] else _set_aside(target, aliases)
+    return (
+        None if services.users[target.secret.name] else _quarantined_version_hold(target, aliases)
+    )
 
 
-def _awaits_proof(
-    target: Target, aliases: Aliases, services: Services, context: Context
+def _awaiting_proof_hold(
+    target: SecretTarget, aliases: AliasState, services: RolloutDecision, context: Context
 ) -> Hold | None:
     """Return the hold of an alias that waits only for the newest version to become good."""
     name = target.secret.name
@@ -121,23 +131,28 @@ def _awaits_proof(
         return None
     newest = target.mirrors[0]
     all_have_it = all(rollout.is_synced(name) for rollout in services.users[name])
-    if newest == aliases.held or newest.may_be_followed or newest.quarantined or not all_have_it:
+    if (
+        newest == aliases.held
+        or newest.is_rollout_complete
+        or newest.quarantined
+        or not all_have_it
+    ):
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
     message = f"the alias {names} does not have {newest.name.short} yet"
-    if untried := untried_by(newest, target.secret, context.swarm):
+    if untried := services_with_untried_files(newest, target.secret, context.swarm):
         message += f": no task of {', '.join(untried)} has tried it"
         return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message)
     message += ", and gets it once all services have stayed up"
     return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)
 
 
-def _set_aside(target: Target, aliases: Aliases) -> Hold | None:
+def _quarantined_version_hold(target: SecretTarget, aliases: AliasState) -> Hold | None:
     """Return the hold of a newest version that is set aside, where no service reports that."""
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest == aliases.held or target.create:
         return None
-    why = newest.quarantines(*By).get("")
+    why = newest.quarantines(*QuarantineCause).get("")
     if why is None:
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
@@ -146,13 +161,13 @@ def _set_aside(target: Target, aliases: Aliases) -> Hold | None:
     return Hold(secret=target.secret.name, reason=reason, message=f"{message}: {why}")
 
 
-class _Switch:
+class _AliasSwitch:
     """The switch of one secret's aliases to a version."""
 
     def __init__(
         self,
-        target: Target,
-        aliases: Aliases,
+        target: SecretTarget,
+        aliases: AliasState,
         version: SecretVersion,
         rollouts: Mapping[str, ServiceRollout],
         context: Context,
@@ -163,17 +178,22 @@ class _Switch:
         self._rollouts = rollouts
         self._context = context
         self._swarm = context.swarm
-        self._ids = frozenset(alias.id for alias in aliases.outdated)
+        self._outdated_alias_ids = frozenset(alias.id for alias in aliases.outdated)
 
     def decide(self, updated: set[str]) -> Decision:
         """Return the switch, or its hold; ``updated`` are the services updated in this cycle."""
-        hold = self._without_value() or self._not_allowed() or self._in_use(updated)
+        hold = (
+            self._missing_value_hold() or self._pause_or_window_hold() or self._in_use_hold(updated)
+        )
         if hold is None:
             aliases = self._aliases
-            return self._switch(self._version, aliases.outdated, aliases.unchanged)
-        return Decision(holds=(hold,), wake=(hold.until,) if hold.until else ()) + self._refill()
+            return self._plan_switch(self._version, aliases.outdated, aliases.unchanged)
+        return (
+            Decision(holds=(hold,), wake=(hold.until,) if hold.until else ())
+            + self._recreate_missing_aliases()
+        )
 
-    def _without_value(self) -> Hold | None:
+    def _missing_value_hold(self) -> Hold | None:
         target, lacking = self._target, self._aliases.lacking
         if unproven := target.unproven.get(self._version.id):
             return self._hold(unproven.message, waits=unproven.waits)
@@ -182,61 +202,72 @@ class _Switch:
         if lacking:
             return self._hold(lacking, waits=False)
         needs_vault = self._aliases.missing or self._aliases.outdated
-        document = self._context.vault.at(target.secret.source)
+        document = self._context.vault.result_for(target.secret.source)
         if needs_vault and isinstance(document, Unreadable):
             return self._hold(document.message, waits=document.reason == Reason.LOOKING_AGAIN)
         return None
 
-    def _not_allowed(self) -> Hold | None:
+    def _pause_or_window_hold(self) -> Hold | None:
         """Obey pauses and windows: the next deploy gives services the alias's value."""
-        is_first = len(self._target.own) == 1
-        if self._aliases.urgent and (self._version.may_be_followed or is_first):
+        is_first = len(self._target.all_versions) == 1
+        if self._aliases.urgent and (self._version.is_rollout_complete or is_first):
             return None
         name, context = self._target.secret.name, self._context
         if pause := pause_of(self._swarm.pauses, name):
             return Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
-        opening = opening_of(context.rollout.windows, context.now)
-        if opening is None or self._aliases.urgent or self._held_version_expires():
+        opening = next_window_opening(context.rollout.windows, context.now)
+        if opening is None or self._aliases.urgent or self._is_current_value_expiring():
             return None
-        if passes_windows(self._version, self._swarm):
+        if is_approved_outside_windows(self._version, self._swarm):
             return None
-        if self._version.may_be_followed and self._version.former_aliases:
+        if self._version.is_rollout_complete and self._version.former_aliases:
             return None  # it only undoes a rollback, whose target may be revoked
         message = f"its alias is switched at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
 
-    def _held_version_expires(self) -> bool:
+    def _is_current_value_expiring(self) -> bool:
         held = self._aliases.held
         return held is not None and held.id in self._target.urgent
 
-    def _in_use(self, updated: set[str]) -> Hold | None:
-        if not self._ids:
+    def _in_use_hold(self, updated: set[str]) -> Hold | None:
+        if not self._outdated_alias_ids:
             return None
         if self._swarm.may_miss_references:
-            return self._hold("it waits for another read of the swarm", waits=not self._swarm.blind)
-        hold = self._in_a_spec() or self._in_a_previous_spec(updated) or self._in_a_task()
-        return hold or self._not_recorded()
+            return self._hold(
+                "it waits for another read of the swarm", waits=not self._swarm.has_unparsed_objects
+            )
+        hold = self._in_spec_hold() or self._in_previous_spec_hold(updated) or self._in_task_hold()
+        return hold or self._unrecorded_alias_hold()
 
-    def _not_recorded(self) -> Hold | None:
-        if any(self._ids & _unrecorded(v, self._swarm).keys() for v in self._target.own):
+    def _unrecorded_alias_hold(self) -> Hold | None:
+        if any(
+            self._outdated_alias_ids & _unrecorded_aliases(v, self._swarm).keys()
+            for v in self._target.all_versions
+        ):
             return self._hold("the bridge has yet to label its present version", waits=True)
         return None
 
-    def _in_a_spec(self) -> Hold | None:
-        if users := services_naming(self._aliases.outdated, self._swarm):
+    def _in_spec_hold(self) -> Hold | None:
+        if users := services_using_aliases(self._aliases.outdated, self._swarm):
             held = [service for service in users if not self._is_rolling(service)]
-            return self._hold(f"it is in the spec of {_names(held or users)}", waits=not held)
+            return self._hold(
+                f"it is in the spec of {_service_names(held or users)}", waits=not held
+            )
         return None
 
-    def _in_a_previous_spec(self, updated: set[str]) -> Hold | None:
-        if busy := [s for s in self._previous_spec_users() if s.id in updated or self._is_busy(s)]:
+    def _in_previous_spec_hold(self, updated: set[str]) -> Hold | None:
+        if busy := [
+            s
+            for s in self._previous_spec_users()
+            if s.id in updated or self._is_in_foreign_update(s)
+        ]:
             overdue = [service for service in busy if self._is_overdue(service)]
-            message = f"Swarm may roll the update of {_names(overdue or busy)} back to it"
+            message = f"Swarm may roll the update of {_service_names(overdue or busy)} back to it"
             return self._hold(message, waits=not overdue)
-        if self._aliases.urgent or self._held_version_expires():
+        if self._aliases.urgent or self._is_current_value_expiring():
             return None
         if failed := list(filter(self._has_failed_release, self._previous_spec_users())):
-            message = f"the rollback of the failed release of {_names(failed)} needs it"
+            message = f"the rollback of the failed release of {_service_names(failed)} needs it"
             return self._hold(message, waits=False)
         return None
 
@@ -245,7 +276,7 @@ class _Switch:
             return failed_release_of(rollout) is not None
         return failed_release(service, self._swarm, self._context.now) is not None
 
-    def _in_a_task(self) -> Hold | None:
+    def _in_task_hold(self) -> Hold | None:
         """Keep an adopted secret for its tasks: no version is left to stand for its value."""
         for alias in self._aliases.outdated:
             tasks = self._swarm.tasks_by_secret.get(alias.id, ())
@@ -254,7 +285,7 @@ class _Switch:
             if any(task.lost for task in tasks):
                 return self._hold("tasks still have the adopted secret", waits=False)
             # A good version does not wait, since each deploy may start further such tasks.
-            if not self._version.may_be_followed:
+            if not self._version.is_rollout_complete:
                 return self._hold("tasks still have the adopted secret", waits=True)
         return None
 
@@ -263,45 +294,50 @@ class _Switch:
         name = self._target.secret.name
         if rollout is None or name not in rollout.bindings:
             return False
-        return outlook_of(rollout, name) == Outlook.ADVANCING
+        return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
 
     def _previous_spec_users(self) -> list[Service]:
         """Return the services whose previous spec names an alias, and can be replaced."""
         by_id: dict[str, Service] = {}
-        for alias_id in sorted(self._ids):
-            for service in self._swarm.services_by_previous.get(alias_id, ()):
+        for alias_id in sorted(self._outdated_alias_ids):
+            for service in self._swarm.services_by_previous_secret.get(alias_id, ()):
                 by_id[service.id] = service
-        return [service for service in by_id.values() if _takes_a_label(service, self._swarm)]
+        return [service for service in by_id.values() if _is_safe_to_label(service, self._swarm)]
 
-    def _is_busy(self, service: Service) -> bool:
+    def _is_in_foreign_update(self, service: Service) -> bool:
         """Return whether replacing the previous spec would cost somebody's release its rollback."""
         rollout = self._rollouts.get(service.id)
         changes = rollout.status.changes if rollout else ()
         is_ours = any(
-            change.version == self._version and change.is_intact(service) for change in changes
+            change.version == self._version and change.matches_task_template(service)
+            for change in changes
         )
-        return service.update in MOVING and not is_ours
+        return service.update in UPDATE_IN_PROGRESS and not is_ours
 
     def _is_overdue(self, service: Service) -> bool:
         rollout = self._rollouts.get(service.id)
         return rollout is not None and rollout.overdue_at <= self._context.now
 
-    def _refill(self) -> Decision:
+    def _recreate_missing_aliases(self) -> Decision:
         """Recreate the aliases that an interrupted switch removed, with the others' version."""
         held = self._aliases.held
         if not self._aliases.missing or held is None or held == self._version:
-            return NOTHING
-        if self._target.why_withheld(held) or why_lacking(held, self._target, self._context):
-            return NOTHING
-        return self._switch(held, (), ())
+            return EMPTY_DECISION
+        if self._target.why_withheld(held) or why_value_unavailable(
+            held, self._target, self._context
+        ):
+            return EMPTY_DECISION
+        return self._plan_switch(held, (), ())
 
-    def _switch(
+    def _plan_switch(
         self, version: SecretVersion, outdated: tuple[Alias, ...], unchanged: tuple[Alias, ...]
     ) -> Decision:
         secret = self._target.secret
         created = (*self._aliases.missing, *((alias.file, alias.name) for alias in outdated))
         names = ", ".join((*(name for _, name in created), *(alias.name for alias in unchanged)))
-        why = f"the alias {names} gets {version.name.docker_name or version.name.spelled()}"
+        why = (
+            f"the alias {names} gets {version.name.docker_name or version.name.with_version_word()}"
+        )
         action = SwitchAlias(
             secret=secret.name,
             version=version,
@@ -316,14 +352,14 @@ class _Switch:
         )
         hold = Hold(secret=secret.name, reason=Reason.ALIAS_SWITCHING, message=why, waits=True)
         if backoff := backoff_of(action, self._context):
-            hold = trying_again(secret.name, "", backoff)
+            hold = backoff_hold(secret.name, "", backoff)
         return Decision(chains=((action,),), holds=(hold,))
 
     def _hold(self, why: str, *, waits: bool) -> Hold:
         secret = self._target.secret
         names = ", ".join(name for _, name in secret.aliases)
         message = f"the alias {names} does not have {self._version.name.short} yet: {why}"
-        if self._version.identity.by_hand:  # it has no number, and Docker gives no value back
+        if self._version.identity.is_hand_made:  # it has no number, and Docker gives no value back
             hand_made = self._version.docker_name
             message = f"the alias {names} cannot get the value of the hand-made {hand_made}: {why}"
         return Hold(
@@ -334,33 +370,33 @@ class _Switch:
         )
 
 
-def _takes_a_label(service: Service, swarm: SwarmView) -> bool:
+def _is_safe_to_label(service: Service, swarm: SwarmView) -> bool:
     """Return whether a label can be written without running a job; a Swarm job is left alone."""
     if swarm.is_unplaced(service):
         return False  # after that write, Swarm would never place the tasks that wait for a node
-    if swarm.history_of(service).is_starting_beside_old_task():
+    if swarm.history_of(service).is_start_first_awaiting_health():
         return False  # after that write, Swarm would stop the old task before the new one is up
     if service.is_job:
-        return not service.reruns and service.kind != Kind.JOB
+        return not service.update_would_rerun and service.kind != ServiceMode.JOB
     # It may be a server that exited with 0. A label starts no task, but resumes a paused update.
-    return not (service.reruns and service.update in PAUSED)
+    return not (service.update_would_rerun and service.update in PAUSED)
 
 
-def _names(services: Sequence[Service]) -> str:
+def _service_names(services: Sequence[Service]) -> str:
     return ", ".join(sorted(service.name for service in services))
 
 
-def _adopted_as_alias(target: Target, context: Context) -> Iterator[Annotate]:
+def _turn_adopted_into_alias(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Turn an adopted version that has an alias's name into that alias."""
     names = {name for _, name in target.secret.aliases}
-    for version in target.own:
+    for version in target.all_versions:
         if version.docker_name in names and version.id not in context.swarm.alias_by_id:
             put = alias_labels(context.instance, version.secret, "", version.id)
             why = "it is the alias from now on"
-            yield Annotate.on(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
+            yield Annotate.for_version(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
 
 
-def _unmanaged(targets: Sequence[Target], context: Context) -> Iterator[Hold]:
+def _unmanaged_alias_warnings(targets: Sequence[SecretTarget], context: Context) -> Iterator[Hold]:
     """Warn of fixed names that no rotation reaches."""
     swarm = context.swarm
     for target in targets:
@@ -371,8 +407,8 @@ def _unmanaged(targets: Sequence[Target], context: Context) -> Iterator[Hold]:
                 yield _unconfigured_warning(alias)
         for _, name in secret.aliases:
             holder = swarm.secret_by_lower_name.get(name.lower())
-            ours = {alias.id for alias in own} | {version.id for version in target.own}
-            ours |= swarm.being_adopted(secret.name)
+            ours = {alias.id for alias in own} | {version.id for version in target.all_versions}
+            ours |= swarm.ids_being_adopted(secret.name)
             if holder and holder.id not in ours:
                 yield _name_taken_warning(secret.name, holder, context)
 
@@ -395,3 +431,7 @@ def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> 
 
 def _warning(secret: str, message: str, steps: Steps) -> Hold:
     return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
+
+
+# Former names, which are released.
+switch_aliases = plan_alias_switches

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
-from bridge.decide.credentials.revoke import SOON
-from bridge.decide.inputs.trees import grow
+from bridge.decide.credentials.revoke import MAX_WAIT_FOR_EXPIRY
+from bridge.decide.inputs.trees import expand_trees
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import concerns
+from bridge.model.cycle.actions import affected_names
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
@@ -16,7 +16,7 @@ from bridge.model.reasons import State
 
 
 @dataclass(frozen=True, slots=True)
-class Selection:
+class SecretSelection:
     """Some secrets of a configuration.
 
     Attributes:
@@ -27,24 +27,24 @@ class Selection:
     names: Collection[str] = ()
 
     @property
-    def has_only_entries(self) -> bool:
+    def are_all_configured(self) -> bool:
         """Whether the configuration alone shows that each name is known."""
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
-    def without_condition(self, plan: Plan) -> list[str]:
+    def unreported_names(self, plan: Plan) -> list[str]:
         """Return the names on which a plan reports nothing, not even an error of their tree."""
         reported = {condition.name for condition in plan.conditions}
         return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
 
-    def unknown(self, plan: Plan, world: World) -> list[str]:
+    def unknown_names(self, plan: Plan, world: World) -> list[str]:
         """Return the names that are no secret, and no path of a tree either."""
-        names = self.without_condition(plan)
+        names = self.unreported_names(plan)
         if not names:
             return []
-        grown = grow(self.desired, world, ())
-        return [name for name in names if not grown.has(name)]
+        expanded_trees = expand_trees(self.desired, world, ())
+        return [name for name in names if not expanded_trees.has(name)]
 
-    def part_of(self, plan: Plan, now: float) -> Plan:
+    def filter_plan(self, plan: Plan, now: float) -> Plan:
         """Return the work, holds and conditions of these secrets, and those of the instance."""
         if not self.names:
             return plan
@@ -57,9 +57,9 @@ class Selection:
         chains = (
             chain
             for chain in plan.chains
-            if any(not subjects.isdisjoint(concerns(action)[0]) for action in chain)
+            if any(not subjects.isdisjoint(affected_names(action)[0]) for action in chain)
         )
-        moving = plan.moving and _is_moving(plan, conditions)
+        moving = plan.moving and _has_rollout_in_progress(plan, conditions)
         is_retiring = plan.rolling and any(_is_retiring(c, now) for c in conditions)
         return replace(
             plan,
@@ -76,7 +76,7 @@ class Selection:
         A leader works on all secrets, and no other bridge would judge the rollouts that it leaves.
         It does not wait for the retries of other secrets.
         """
-        if not self.part_of(plan, now).finished:
+        if not self.filter_plan(plan, now).finished:
             return False
         if not leads or plan.finished:
             return True
@@ -84,10 +84,10 @@ class Selection:
         return not (plan.chains or is_revoking or _updates_services(plan, plan.conditions))
 
     def _trees_of(self, name: str) -> Iterator[str]:
-        return (tree.name for tree in self.desired.trees if tree.may_name(name))
+        return (tree.name for tree in self.desired.trees if tree.could_produce_name(name))
 
 
-def _is_moving(plan: Plan, conditions: Collection[Condition]) -> bool:
+def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> bool:
     is_rolling = any(condition.state == State.ROLLING for condition in conditions)
     return is_rolling or _updates_services(plan, conditions)
 
@@ -108,4 +108,6 @@ def _updates_services(plan: Plan, conditions: Collection[Condition]) -> bool:
 def _is_retiring(condition: Condition, now: float) -> bool:
     """Return whether a former credential of a secret may be revoked or expire soon."""
     former = (lease for lease in condition.leases if lease.version != condition.running_version)
-    return any(lease.next_at is None or lease.next_at <= now + SOON for lease in former)
+    return any(
+        lease.next_at is None or lease.next_at <= now + MAX_WAIT_FOR_EXPIRY for lease in former
+    )

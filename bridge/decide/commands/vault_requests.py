@@ -12,28 +12,30 @@ from dataclasses import dataclass
 
 from bridge.errors import BridgeError
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.suggestions import nearest
-from bridge.model.text.times import instant, moment
+from bridge.model.text.suggestions import closest_name
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
 
-THROUGH_VAULT = "vault:"
+VAULT_OPERATOR_PREFIX = "vault:"
 """The start of an operator's name if the request came through Vault."""
 
-_COMMON = ("command", "secret", "reason")
-FIELDS = {
-    "approve": (*_COMMON, "version", "all_waves", "outside_windows"),
-    "pause": _COMMON,
-    "resume": _COMMON,
-    "retry": _COMMON,
+_COMMON_FIELDS = ("command", "secret", "reason")
+FIELDS_BY_COMMAND = {
+    "approve": (*_COMMON_FIELDS, "version", "all_waves", "outside_windows"),
+    "pause": _COMMON_FIELDS,
+    "resume": _COMMON_FIELDS,
+    "retry": _COMMON_FIELDS,
 }
 """The commands, each with its fields."""
 
 _LONGEST_NAME = 200
-_IF_A_VALUE = "If you wrote a secret value there, destroy that version and rotate the value"
+_LEAKED_VALUE_ADVICE = (
+    "If you wrote a secret value there, destroy that version and rotate the value"
+)
 
 
 class BadRequest(BridgeError):
@@ -46,7 +48,7 @@ class VaultRequest:
 
     Attributes:
         secret: Empty for all secrets.
-        more: For ``retry``: further secrets, which share its update.
+        other_secrets: For ``retry``: further secrets, which share its update.
         version: For ``approve``: the only version that it may reach.
     """
 
@@ -56,15 +58,15 @@ class VaultRequest:
     version: int | None = None
     all_waves: bool = False
     outside_windows: bool = False
-    more: tuple[str, ...] = ()
+    other_secrets: tuple[str, ...] = ()
 
     @property
     def text(self) -> str:
         """The command and its secrets."""
-        return f"{self.command} {','.join((self.secret, *self.more))}".rstrip()
+        return f"{self.command} {','.join((self.secret, *self.other_secrets))}".rstrip()
 
 
-def unanswered(log: RequestLog, document: KvDocument) -> list[int]:
+def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
     """Return the numbers of the versions that have no answer yet, in the order of writing."""
     numbers = sorted(document.versions)
     if log.answers:
@@ -74,13 +76,15 @@ def unanswered(log: RequestLog, document: KvDocument) -> list[int]:
             # Numbers are exact, even if Vault's clock has gone back since.
             return [number for number in numbers if number > last.version]
     # A restore, or the deletion of the path, makes Vault use numbers again.
-    after = instant(log.after)
-    return [number for number in numbers if instant(document.versions[number].created) > after]
+    after = parse_nanoseconds(log.after)
+    return [
+        number for number in numbers if parse_nanoseconds(document.versions[number].created) > after
+    ]
 
 
-def dropped(log: RequestLog, document: KvDocument) -> range:
+def dropped_versions(log: RequestLog, document: KvDocument) -> range:
     """Return the versions that Vault dropped (``max_versions``) before they were read."""
-    numbers = unanswered(log, document)
+    numbers = unanswered_versions(log, document)
     if not numbers or numbers[0] != min(document.versions):
         return range(0)
     if log.answers and log.path_created == document.path_created:
@@ -88,55 +92,58 @@ def dropped(log: RequestLog, document: KvDocument) -> range:
     return range(1, numbers[0])
 
 
-def understand(fields: Mapping[str, object], secrets: Collection[str]) -> VaultRequest:
+def parse_request(fields: Mapping[str, object], secrets: Collection[str]) -> VaultRequest:
     """Parse a version's fields, given the names of the secrets. Raises ``BadRequest``."""
     command = fields.get("command")
-    if not isinstance(command, str) or command not in FIELDS:
+    if not isinstance(command, str) or command not in FIELDS_BY_COMMAND:
         raise BadRequest(
-            f"`command` must be one of {', '.join(FIELDS)}{_suggestion(command, FIELDS)}"
+            "`command` must be one of "
+            f"{', '.join(FIELDS_BY_COMMAND)}{_suggestion(command, FIELDS_BY_COMMAND)}"
         )
-    known = FIELDS[command]
-    if unknown := sorted(fields.keys() - set(known)):
-        message = f"`{command}` has only the fields {', '.join(known)}"
-        raise BadRequest(f"{message}{_suggestion(unknown[0], known)}. {_IF_A_VALUE}")
+    allowed_fields = FIELDS_BY_COMMAND[command]
+    if unknown := sorted(fields.keys() - set(allowed_fields)):
+        message = f"`{command}` has only the fields {', '.join(allowed_fields)}"
+        raise BadRequest(
+            f"{message}{_suggestion(unknown[0], allowed_fields)}. {_LEAKED_VALUE_ADVICE}"
+        )
     reason = fields.get("reason", "")
     if not isinstance(reason, str):
         raise BadRequest("`reason` must be text")
-    first, *more = _secrets(fields, secrets)
+    first, *more = _parse_secret_names(fields, secrets)
     request = VaultRequest(
         command=command,
         secret=first,
-        more=tuple(more),
+        other_secrets=tuple(more),
         reason=reason,
-        version=_version(fields),
-        all_waves=_flag(fields, "all_waves"),
-        outside_windows=_flag(fields, "outside_windows"),
+        version=_parse_version(fields),
+        all_waves=_parse_flag(fields, "all_waves"),
+        outside_windows=_parse_flag(fields, "outside_windows"),
     )
     if not request.secret and (command == "retry" or request.version or request.outside_windows):
         raise BadRequest("this request is for one secret", hint="add `secret=NAME`")
     return request
 
 
-def _secrets(fields: Mapping[str, object], secrets: Collection[str]) -> list[str]:
+def _parse_secret_names(fields: Mapping[str, object], secrets: Collection[str]) -> list[str]:
     if "secret" not in fields:
         return [""]
     written = fields["secret"]
     if fields["command"] != "retry" or not isinstance(written, str):
-        return [_secret(written, secrets)]
+        return [_parse_secret_name(written, secrets)]
     names = dict.fromkeys(re.split(r" *, *| +", written))
-    return [_secret(name, secrets) for name in names]
+    return [_parse_secret_name(name, secrets) for name in names]
 
 
-def _secret(name: object, secrets: Collection[str]) -> str:
+def _parse_secret_name(name: object, secrets: Collection[str]) -> str:
     if name == "":  # an unset shell variable must not widen a request to all secrets
         raise BadRequest("`secret` is empty", hint="name one, or leave the field out for all")
     if not isinstance(name, str) or name not in secrets:
         message = f"`secret` must be the name of a secret{_suggestion(name, secrets)}"
-        raise BadRequest(f"{message}, as `vault-bridge list` shows it. {_IF_A_VALUE}")
+        raise BadRequest(f"{message}, as `vault-bridge list` shows it. {_LEAKED_VALUE_ADVICE}")
     return name
 
 
-def _version(fields: Mapping[str, object]) -> int | None:
+def _parse_version(fields: Mapping[str, object]) -> int | None:
     if "version" not in fields:
         return None
     digits = str(fields["version"]).removeprefix("v")
@@ -145,7 +152,7 @@ def _version(fields: Mapping[str, object]) -> int | None:
     return int(digits)
 
 
-def _flag(fields: Mapping[str, object], key: str) -> bool:
+def _parse_flag(fields: Mapping[str, object], key: str) -> bool:
     text = str(fields.get(key, False)).lower()
     if text not in ("true", "false"):
         raise BadRequest(f"`{key}` must be true or false")
@@ -153,11 +160,11 @@ def _flag(fields: Mapping[str, object], key: str) -> bool:
 
 
 def _suggestion(written: object, names: Collection[str]) -> str:
-    similar = nearest(written[:_LONGEST_NAME], names) if isinstance(written, str) else ""
+    similar = closest_name(written[:_LONGEST_NAME], names) if isinstance(written, str) else ""
     return f" (did you mean {similar}?)" if similar else ""
 
 
-def require_not_overtaken(
+def require_no_later_command(
     request: VaultRequest, written: str, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> None:
     """Raise ``BadRequest`` if a request would undo a pause or rollback that came after it.
@@ -168,8 +175,8 @@ def require_not_overtaken(
         written: Vault's ``created_time`` of the request.
         versions: The mirrored versions of the secrets that it is for.
     """
-    for command, at in _undone_by(request, versions, swarm):
-        if moment(at) > moment(written):
+    for command, at in _commands_undone_by(request, versions, swarm):
+        if parse_seconds(at) > parse_seconds(written):
             raise BadRequest(
                 f"an operator's `{command}` of {at} came after this request",
                 hint="write it again if it still applies",
@@ -179,12 +186,12 @@ def require_not_overtaken(
 def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
     """Return whether an operator with Docker has set this pause after a request was written."""
     pause = swarm.pauses.get(name)
-    if pause is None or pause.by.startswith(THROUGH_VAULT):
+    if pause is None or pause.by.startswith(VAULT_OPERATOR_PREFIX):
         return False
-    return moment(pause.at) > moment(written)
+    return parse_seconds(pause.at) > parse_seconds(written)
 
 
-def _undone_by(
+def _commands_undone_by(
     request: VaultRequest, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[str, str]]:
     """Yield each command of an operator with Docker that a request may undo, with its time."""
@@ -192,11 +199,22 @@ def _undone_by(
         return
     for name, pause in swarm.pauses.items():
         lifts = request.command == "resume" and request.secret in ("", name)
-        if lifts and not pause.by.startswith(THROUGH_VAULT):
+        if lifts and not pause.by.startswith(VAULT_OPERATOR_PREFIX):
             yield "pause", pause.at
     for name, pending in swarm.wishes.items():
-        if request.secret in ("", name) and pending.do == Do.ROLLBACK and not pending.refused:
+        if (
+            request.secret in ("", name)
+            and pending.do == RequestCommand.ROLLBACK
+            and not pending.refused
+        ):
             yield "rollback", pending.at
     for version in versions:
-        if rollback := VersionHistory(version).withdrawal:
+        if rollback := VersionHistory(version).operator_rollback:
             yield "rollback", rollback.at
+
+
+# Former names, which are released.
+unanswered = unanswered_versions
+dropped = dropped_versions
+understand = parse_request
+require_not_overtaken = require_no_later_command

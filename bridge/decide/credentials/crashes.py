@@ -14,77 +14,80 @@ Further tries depend on that successor:
 from __future__ import annotations
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Stage, generation_of
-from bridge.decide.credentials.usable import update_may_be_the_cause
-from bridge.decide.versions.failing import keeps_failing
-from bridge.decide.versions.use import crashes_on, recent_failures
+from bridge.decide.credentials.stage import GenerationStage, generation_of
+from bridge.decide.credentials.usable import may_update_explain_failure
+from bridge.decide.versions.failing import crashes_after_rollout_or_deploy
+from bridge.decide.versions.use import has_failures_delaying_success, recent_failures_on
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.presumed_kind import unknown_until
+from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 
-MOST_FOR_CRASHES = 3
+MAX_REISSUES_FOR_CRASHES = 3
 """Generations in a row that are issued for crashes, if each becomes good and the crashes return."""
 
 
-def crashing_services(version: SecretVersion, context: Context) -> list[Service]:
+def services_failing_on_good_lease(version: SecretVersion, context: Context) -> list[Service]:
     """Return the services that crash on a good lease, unless an update may be the cause."""
-    if not (version.may_be_followed and version.identity.source.has_lease):
+    if not (version.is_rollout_complete and version.identity.source.has_lease):
         return []
     swarm, now = context.swarm, context.now
-    failures = recent_failures(version, swarm, now)
-    failed_ids = {task.service_id for task in failures if not _may_be_a_run(task, swarm)}
+    failures = recent_failures_on(version, swarm, now)
+    failed_ids = {task.service_id for task in failures if not _may_be_worker_exit(task, swarm)}
     crashing = []
     for service in swarm.services_by_secret.get(version.id, ()):
         if service.id not in failed_ids:
             continue
-        if update_may_be_the_cause(service, context):
+        if may_update_explain_failure(service, context):
             continue  # the verdict on that update comes first
         if _awaits_replacement(service, context):
             continue  # that explains the crashes, and a needless successor would restart others
-        if keeps_failing(service, version, swarm, now):
+        if crashes_after_rollout_or_deploy(service, version, swarm, now):
             crashing.append(service)
     return crashing
 
 
-def _may_be_a_run(task: Task, swarm: SwarmView) -> bool:
+def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
     """Return whether a task is the single exit with 0 of a service that is presumed a server.
 
     A worker without a ``kind`` would otherwise get a credential after each run, and so never show
     the second exit on one version that makes its kind unknown.
     """
     service = swarm.service_by_id[task.service_id]
-    if not (service.presumed and task.exited_with_0):
+    if not (service.presumed_kind and task.exited_with_0):
         return False
-    return not unknown_until(service, swarm, is_leaving=True)
+    return not kind_unknown_until(service, swarm, is_leaving=True)
 
 
 def _awaits_replacement(service: Service, context: Context) -> bool:
     """Return whether a service has a lost credential whose replacement has yet to fail."""
     swarm = context.swarm
     for secret_id in service.secret_ids:
-        version = swarm.mirror_by_id.get(secret_id)
+        version = swarm.version_by_id.get(secret_id)
         if version is None or not version.leased or version.instance != context.instance:
             continue
-        if generation_of(version, context).stage not in (Stage.DOUBTFUL, Stage.VANISHED):
+        if generation_of(version, context).stage not in (
+            GenerationStage.DOUBTFUL,
+            GenerationStage.VANISHED,
+        ):
             continue
-        newest = swarm.mirrors_of(context.instance, version.secret)[0]
+        newest = swarm.versions_of(context.instance, version.secret)[0]
         if not newest.quarantined:
             return True
     return False
 
 
-def why_suspected(version: SecretVersion, context: Context) -> str | None:
+def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> str | None:
     """Return why crashes call for a successor; None without any, or if successors are futile."""
-    services = crashing_services(version, context)
-    if not services or crashes_in_a_row(version, context) > MOST_FOR_CRASHES:
+    services = services_failing_on_good_lease(version, context)
+    if not services or consecutive_crash_reissues(version, context) > MAX_REISSUES_FOR_CRASHES:
         return None
     return f"tasks of {services[0].name} crash on {version.docker_name}, which may no longer work"
 
 
-def crashes_in_a_row(version: SecretVersion, context: Context) -> int:
+def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
     """Return ``Leased.crashes`` for a version's successor; 0 if no service crashes on it."""
-    services = crashing_services(version, context)
+    services = services_failing_on_good_lease(version, context)
     if not services:
         return 0
     histories = map(context.swarm.history_of, services)
@@ -93,7 +96,7 @@ def crashes_in_a_row(version: SecretVersion, context: Context) -> int:
     return 1 + (version.leased.crashes if version.leased else 0)
 
 
-def crashes_go_on(failed: SecretVersion, context: Context) -> bool:
+def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bool:
     """Return whether a failed generation was issued for crashes, and those have not stopped.
 
     The service then fails with either credential, so a further one may only restart others.
@@ -101,10 +104,20 @@ def crashes_go_on(failed: SecretVersion, context: Context) -> bool:
     if not (failed.leased and failed.leased.crashes):
         return False
     swarm = context.swarm
-    for version in swarm.mirrors_of(context.instance, failed.secret):
-        if crashes_on(version, swarm, context.now):
+    for version in swarm.versions_of(context.instance, failed.secret):
+        if has_failures_delaying_success(version, swarm, context.now):
             return True  # also while the rollback to it is open
         services = swarm.services_by_secret.get(version.id, ())
-        if any(keeps_failing(service, version, swarm, context.now) for service in services):
+        if any(
+            crashes_after_rollout_or_deploy(service, version, swarm, context.now)
+            for service in services
+        ):
             return True
     return False
+
+
+# Former names, which are released.
+crashing_services = services_failing_on_good_lease
+why_suspected = why_crashes_call_for_reissue
+crashes_in_a_row = consecutive_crash_reissues
+crashes_go_on = crashes_persist_after_reissue

@@ -1,9 +1,10 @@
 """Lists each credential in use, with when it expires and whether anything will replace it.
 
 Say that `api` logs in with `db_v3`, whose lease reaches its maximum TTL at noon. That is one
-``Deadline``. Usually the bridge issues `db_v4` in time, and nobody needs to hear of it. But if an
-operator has paused `db`, the deadline has an ``Obstacle``: `api` will be locked out at noon unless
-somebody acts. The warnings and alarms about expiry are made from this list.
+``CredentialDeadline``. Usually the bridge issues `db_v4` in time, and nobody needs to hear of it.
+But if an operator has paused `db`, the deadline has an ``ReplacementObstacle``: `api` will be
+locked out at noon unless somebody acts. The warnings and alarms about expiry are made from this
+list.
 
 The list starts from what specs, tasks and aliases hold, so it depends neither on the configuration
 nor on an answer from Vault. A replacement counts as coming only if that is known.
@@ -14,24 +15,24 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.context import STATE_IS_LOST, Context
-from bridge.decide.credentials.due import standby_of
+from bridge.decide.context import STATE_LOST_MESSAGE, Context
+from bridge.decide.credentials.due import idle_role_rotation_of
 from bridge.decide.credentials.lifetimes import Lifetime, lifetime_of
 from bridge.decide.credentials.stage import Generation
 from bridge.decide.decision import Decision
-from bridge.decide.services.files import files_of
+from bridge.decide.services.files import service_files_of
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.cycle.actions import CreateSecret, MintGeneration, RollService
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Expiry, Owner, Reason
+from bridge.model.reasons import EffectOfExpiry, Owner, Reason
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 
 
 @dataclass(frozen=True, slots=True)
-class Obstacle:
+class ReplacementObstacle:
     """Why no replacement is known to be coming.
 
     Attributes:
@@ -44,7 +45,7 @@ class Obstacle:
     steps: Steps = ()
 
 
-ENTRY_REMOVED = Obstacle(
+OBSTACLE_ENTRY_REMOVED = ReplacementObstacle(
     "nothing will replace it, since the secret is no longer in the configuration",
     Reason.UNMAPPED,
     (
@@ -52,24 +53,24 @@ ENTRY_REMOVED = Obstacle(
         Step("deploy these services without it, and remove it", Command("forget")),
     ),
 )
-NO_SUCCESSOR = Obstacle("no replacement is on its way")
+OBSTACLE_NO_SUCCESSOR = ReplacementObstacle("no replacement is on its way")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Deadline:
+class CredentialDeadline:
     """One credential in one service, or in an alias.
 
     Attributes:
         service: The service's name; empty if only an alias has the credential.
         obstacle: None if the replacement is known to be coming.
-        is_leaving: Whether the update that replaces it has begun.
+        is_being_replaced: Whether the update that replaces it has begun.
     """
 
     generation: Generation
     service: str
     lifetime: Lifetime
-    obstacle: Obstacle | None
-    is_leaving: bool = False
+    obstacle: ReplacementObstacle | None
+    is_being_replaced: bool = False
 
     @property
     def secret(self) -> str:
@@ -77,9 +78,9 @@ class Deadline:
         return self.generation.mirror.secret
 
 
-def deadlines_of(
+def credential_deadlines(
     generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
-) -> list[Deadline]:
+) -> list[CredentialDeadline]:
     """Return a deadline for each holder of each leased credential and certificate.
 
     Args:
@@ -87,25 +88,25 @@ def deadlines_of(
     """
     if not generations:
         return []
-    prospects = _Prospects(generations, decided, context)
+    prospects = _ReplacementOutlook(generations, decided, context)
     deadlines = []
     for generation in (g for of_secret in generations.values() for g in of_secret):
-        for service in _holders(generation.mirror, context):
+        for service in _services_holding(generation.mirror, context):
             lifetime = lifetime_of(generation, context)
-            is_leaving = prospects.is_leaving(generation.mirror, service)
+            is_leaving = prospects.is_being_replaced(generation.mirror, service)
             obstacle = None if is_leaving else prospects.obstacle(generation, lifetime, service)
-            deadline = Deadline(
+            deadline = CredentialDeadline(
                 generation=generation,
                 service=service.name if service else "",
                 lifetime=lifetime,
                 obstacle=obstacle,
-                is_leaving=is_leaving,
+                is_being_replaced=is_leaving,
             )
             deadlines.append(deadline)
     return deadlines
 
 
-def _holders(version: SecretVersion, context: Context) -> Iterator[Service | None]:
+def _services_holding(version: SecretVersion, context: Context) -> Iterator[Service | None]:
     """Yield the services whose spec or tasks have a credential; None if only an alias has it."""
     if version.leased is None:
         return  # a plain value, from before the secret was leased
@@ -113,15 +114,19 @@ def _holders(version: SecretVersion, context: Context) -> Iterator[Service | Non
     services = {service.name: service for service in swarm.services_by_secret.get(version.id, ())}
     for task in swarm.tasks_by_secret.get(version.id, ()):
         service = swarm.service_by_id.get(task.service_id)
-        if service and task.live and not (task.ending or task.lost):
+        if service and task.live and not (task.should_stop or task.lost):
             services[service.name] = service
     yield from (services[name] for name in sorted(services))
     # The alias of a removed entry is a leftover once no service names it.
-    if not services and version.id in swarm.aliased_ids and version.secret not in context.unmapped:
+    if (
+        not services
+        and version.id in swarm.aliased_ids
+        and version.secret not in context.unconfigured_versions
+    ):
         yield None
 
 
-class _Prospects:
+class _ReplacementOutlook:
     """What a cycle's decisions mean for the replacement of each credential."""
 
     def __init__(
@@ -130,7 +135,7 @@ class _Prospects:
         self._context = context
         self._generations = generations
         self._secrets = {secret.name: secret for secret in context.desired.secrets}
-        self._new_names = _new_names(context)
+        self._new_names = _renamed_secret_names(context)
         self._swaps: set[tuple[str, str]] = set()
         self._creating: set[str] = set()
         for action in (action for chain in decided.chains for action in chain):
@@ -139,77 +144,85 @@ class _Prospects:
             elif isinstance(action, CreateSecret | MintGeneration):
                 self._creating.add(action.secret)
         self._waiting: set[tuple[str, str]] = set()
-        self._held: dict[tuple[str, str], Obstacle] = {}
+        self._held: dict[tuple[str, str], ReplacementObstacle] = {}
         for hold in decided.holds:
             if hold.waits:
                 self._waiting.add((hold.secret, hold.service))
-            elif self._lasts_until_expiry(hold):
+            elif self._hold_lasts_until_expiry(hold):
                 text = f"{hold.reason}: {hold.message}"
-                self._held[hold.secret, hold.service] = Obstacle(text, hold.cause or hold.reason)
+                self._held[hold.secret, hold.service] = ReplacementObstacle(
+                    text, hold.cause or hold.reason
+                )
 
-    def _lasts_until_expiry(self, hold: Hold) -> bool:
+    def _hold_lasts_until_expiry(self, hold: Hold) -> bool:
         secret = self._secrets.get(hold.secret)
         if secret and secret.content.lease:
             # A pipeline chooses its leases' TTL, so their expiry must not lift a hold.
-            return hold.reason.expiry != Expiry.APART
-        return hold.reason.expiry == Expiry.STAYS
+            return hold.reason.expiry != EffectOfExpiry.APART
+        return hold.reason.expiry == EffectOfExpiry.STAYS
 
-    def is_leaving(self, version: SecretVersion, service: Service | None) -> bool:
+    def is_being_replaced(self, version: SecretVersion, service: Service | None) -> bool:
         """Return whether an update takes a version from a service, and nothing holds it up."""
         if service is None:
             return False
-        name = self._name_for(version, service)
+        name = self._successor_secret_name(version, service)
         if (name, service.name) in self._held:
             return False
         if (name, service.id) in self._swaps:
             return True
-        rolling_to = self._context.swarm.rolling_to(version.instance, service.id)
+        rolling_to = self._context.swarm.versions_rolling_to(version.instance, service.id)
         for new in rolling_to:
-            if _is_given_up(new, service.id) and new.id in service.secret_ids:
+            if _is_quarantined_without_retry(new, service.id) and new.id in service.secret_ids:
                 return False  # that update replaces no further task
         return bool(rolling_to) and version.id not in service.secret_ids
 
     def obstacle(
         self, generation: Generation, lifetime: Lifetime, service: Service | None
-    ) -> Obstacle | None:
+    ) -> ReplacementObstacle | None:
         """Return the first thing that a replacement needs and lacks; None if it lacks nothing."""
         version = generation.mirror
-        name = self._name_for(version, service)
+        name = self._successor_secret_name(version, service)
         holder = service.name if service else ""
         # A spec that has moved on needs only its update to finish.
         if service and version.id not in service.secret_ids:
-            return self._held.get((name, holder), Obstacle("its update has not replaced all tasks"))
+            return self._held.get(
+                (name, holder), ReplacementObstacle("its update has not replaced all tasks")
+            )
         if name not in self._secrets:
-            return ENTRY_REMOVED
+            return OBSTACLE_ENTRY_REMOVED
         # What keeps a successor from being issued lies behind any hold of the service.
         obstacle = (
-            _in_vault(generation, lifetime, self._context)
+            _obstacle_in_vault(generation, lifetime, self._context)
             or self._held.get((name, ""))
             or self._held.get((name, holder))
-            or self._before_any_hold(name)
+            or self._foreseeable_obstacle(name)
         )
         if obstacle:
             return obstacle
-        return None if self._has_successor(name, service, generation, lifetime) else NO_SUCCESSOR
+        return (
+            None
+            if self._has_successor(name, service, generation, lifetime)
+            else OBSTACLE_NO_SUCCESSOR
+        )
 
-    def _name_for(self, version: SecretVersion, service: Service | None) -> str:
+    def _successor_secret_name(self, version: SecretVersion, service: Service | None) -> str:
         """Return the secret that gives a service the next version; an entry may be renamed."""
         if service is None:
             return version.secret
         return self._new_names.get((service.id, version.id), version.secret)
 
-    def _before_any_hold(self, name: str) -> Obstacle | None:
+    def _foreseeable_obstacle(self, name: str) -> ReplacementObstacle | None:
         """Return what will hold a replacement once it is due, or is tried again."""
         swarm = self._context.swarm
         if pause := pause_of(swarm.pauses, name):
-            return Obstacle(pause.text, Reason.PAUSED)
+            return ReplacementObstacle(pause.text, Reason.PAUSED)
         if self._context.has_lost_state:
-            return Obstacle(STATE_IS_LOST, Reason.STATE_LOST)
+            return ReplacementObstacle(STATE_LOST_MESSAGE, Reason.STATE_LOST)
         if swarm.audit and swarm.audit.holds:
-            return Obstacle(swarm.audit.trouble, Reason.AUDIT_UNWRITABLE)
+            return ReplacementObstacle(swarm.audit.trouble, Reason.AUDIT_UNWRITABLE)
         refusal = swarm.refusals.get(name)
         if refusal and (name in self._creating or (name, "") in self._waiting):
-            return Obstacle(f"{refusal.reason}: {refusal.message}", refusal.reason)
+            return ReplacementObstacle(f"{refusal.reason}: {refusal.message}", refusal.reason)
         return None
 
     def _has_successor(
@@ -218,21 +231,23 @@ class _Prospects:
         holder, service_id = (service.name, service.id) if service else ("", "")
         if name in self._creating or not self._waiting.isdisjoint(((name, ""), (name, holder))):
             return True  # it is being made, or waits for its turn
-        if self._secrets[name].leased and not lifetime.is_over:
+        if self._secrets[name].leased and not lifetime.is_invalid:
             return True  # the bridge issues it when it is due
         live = (g.mirror for g in self._generations.get(name, ()) if g.live)
         newer = (version for version in live if version.order > generation.mirror.order)
-        return any(not _is_given_up(version, service_id) for version in newer)
+        return any(not _is_quarantined_without_retry(version, service_id) for version in newer)
 
 
-def _is_given_up(version: SecretVersion, service_id: str) -> bool:
+def _is_quarantined_without_retry(version: SecretVersion, service_id: str) -> bool:
     return version.is_quarantined_for(service_id) and not version.has_a_try_left(service_id)
 
 
-def _new_names(context: Context) -> dict[tuple[str, str], str]:
+def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
     """Return the secret that takes over a removed entry's file, by service id and version id."""
     swarm = context.swarm
-    removed = {v.id for versions in context.unmapped.values() for v in versions if v.leased}
+    removed = {
+        v.id for versions in context.unconfigured_versions.values() for v in versions if v.leased
+    }
     if not removed:
         return {}
     names = {}
@@ -241,9 +256,9 @@ def _new_names(context: Context) -> dict[tuple[str, str], str]:
             service = swarm.service_by_name.get(mapping.service)
             if service is None or removed.isdisjoint(service.secret_ids):
                 continue
-            own = {version.id for version in swarm.mirrors_of(context.instance, secret.name)}
+            own = {version.id for version in swarm.versions_of(context.instance, secret.name)}
             named, former = secret.content.by_file, secret.former_names
-            files = files_of(
+            files = service_files_of(
                 service,
                 secret.name,
                 mapping.files,
@@ -258,16 +273,20 @@ def _new_names(context: Context) -> dict[tuple[str, str], str]:
     return names
 
 
-def _in_vault(generation: Generation, lifetime: Lifetime, context: Context) -> Obstacle | None:
+def _obstacle_in_vault(
+    generation: Generation, lifetime: Lifetime, context: Context
+) -> ReplacementObstacle | None:
     """Return why Vault keeps neither this credential valid, nor a successor for any longer."""
-    failure = lifetime.failure
+    failure = lifetime.lookup_failure
     if failure and failure.reason not in (Reason.LOOKING_AGAIN, Reason.UNMAPPED):
-        return Obstacle(f"{failure.reason}: {failure.message}", failure.reason)
-    standby = standby_of(generation, context)
+        return ReplacementObstacle(f"{failure.reason}: {failure.message}", failure.reason)
+    standby = idle_role_rotation_of(generation, context)
     if standby and standby.collides:
         step = Step("give both roles a long `rotation_period`", by=Owner.VAULT)
-        return Obstacle(f"Vault rotates {standby.role} at the same time", None, (step,))
+        return ReplacementObstacle(f"Vault rotates {standby.role} at the same time", None, (step,))
     if generation.final:
-        is_certificate = generation.mirror.identity.source.ending == Ending.EXPIRY
-        return Obstacle(generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None)
+        is_certificate = generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
+        return ReplacementObstacle(
+            generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None
+        )
     return None

@@ -17,29 +17,29 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.chains import has_former_chain
-from bridge.decide.credentials.crashes import why_suspected
-from bridge.decide.credentials.left_users import awaits_correction
-from bridge.decide.credentials.stage import Generation, forced_from, generation_of
-from bridge.decide.credentials.usable import rolled_back, usable_of
-from bridge.decide.versions.aliases import aliases_of, needs_generation
-from bridge.decide.versions.failing import is_stuck
-from bridge.decide.versions.target import Target
-from bridge.model.configuration.window import Window, opening_of
-from bridge.model.stored.requests import Request
+from bridge.decide.credentials.certificate_chains import has_outdated_ca_chain
+from bridge.decide.credentials.crashes import why_crashes_call_for_reissue
+from bridge.decide.credentials.orphaned_users import awaits_role_correction
+from bridge.decide.credentials.stage import Generation, forced_rotation_time, generation_of
+from bridge.decide.credentials.usable import is_rolled_back_by_operator, usable_generations
+from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
+from bridge.decide.versions.failing import is_stalled_by_crashes
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.configuration.window import Window, next_window_opening
+from bridge.model.stored.requests import RotationRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant, timestamp
+from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, StaticDocument
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import InvalidatedBy, Source
 
-A_WHILE = 60.0
+MAX_ISSUE_TO_MIRROR_DELAY = 60.0
 """Upper bound for the time between issuing a credential and mirroring it, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
-class Due:
+class RotationSchedule:
     """The schedule of a secret's next generation.
 
     Attributes:
@@ -56,22 +56,28 @@ class Due:
     why: str
     by_expiry: bool = False
 
-    def has_come(self, now: float) -> bool:
+    def is_due(self, now: float) -> bool:
         """Return whether the due time has passed, ignoring windows and open rotations."""
         return self.at is not None and self.at <= now
 
-    def after_window(self, windows: Sequence[Window], now: float) -> float | None:
+    has_come = is_due  # released name
+
+    def window_hold_until(self, windows: Sequence[Window], now: float) -> float | None:
         """Return when a closed window stops holding it; None if no window is closed.
 
         This is before the window opens if the credential in use expires earlier.
         """
-        opening = opening_of(windows, now)
+        opening = next_window_opening(windows, now)
         if opening is None or self.forced_at is None:
             return opening
         return min(opening, max(self.forced_at, now))
 
+    after_window = window_hold_until  # released name
 
-def due_of(target: Target, generations: Sequence[Generation], context: Context) -> Due:
+
+def rotation_schedule_of(
+    target: SecretTarget, generations: Sequence[Generation], context: Context
+) -> RotationSchedule:
     """Return when the next generation is due without an operator's command.
 
     1. ``rotate_before`` ahead of the maximum expiry of the one in use, if a successor lasts longer.
@@ -82,75 +88,83 @@ def due_of(target: Target, generations: Sequence[Generation], context: Context) 
     5. At once, in any case, if its alias cannot get the value of the one in use.
     """
     if target.secret.aliases:
-        aliases = aliases_of(target, context)
-        if needs_generation(aliases, target, context.swarm):
+        aliases = alias_state_of(target, context)
+        if needs_new_credential(aliases, target, context.swarm):
             # The former generation cannot be revoked first, since the alias still holds it.
             forced_at = (
                 context.now
                 if aliases.urgent
-                else _due_by_rules(target, generations, context).forced_at
+                else _schedule_by_rules(target, generations, context).forced_at
             )
             why = f"its alias can only be made from a new credential: {aliases.lacking}"
-            return Due(at=context.now, open=False, forced_at=forced_at, why=why)
-    return _due_by_rules(target, generations, context)
+            return RotationSchedule(at=context.now, open=False, forced_at=forced_at, why=why)
+    return _schedule_by_rules(target, generations, context)
 
 
-def _due_by_rules(target: Target, generations: Sequence[Generation], context: Context) -> Due:
+def _schedule_by_rules(
+    target: SecretTarget, generations: Sequence[Generation], context: Context
+) -> RotationSchedule:
     rules = target.secret.lease
-    usable = usable_of(generations)
-    is_open = bool(usable) and _is_rotation_open(usable, target, context)
+    usable = usable_generations(generations)
+    is_open = bool(usable) and _is_rotation_unfinished(usable, target, context)
     if not usable or usable[0].lease is None:
-        return Due(None, is_open, None, "")
+        return RotationSchedule(None, is_open, None, "")
     newest, started = usable[0], usable[0].lease.started
     reasons: list[tuple[float, str]] = []
     forced_at, expiry_reason = None, ""
-    standby = standby_of(newest, context)
+    standby = idle_role_rotation_of(newest, context)
     if newest.hard_end is not None and not (newest.final or (standby and standby.futile)):
         lead_time = rules.rotate_before * (newest.hard_end - started)
         expiry_reason = f"it expires at {timestamp(newest.hard_end)}"
         reasons.append((newest.hard_end - lead_time, expiry_reason))
-        forced_at = forced_from(newest, context.rollout.timeout)
+        forced_at = forced_rotation_time(newest, context.rollout.timeout)
     if rules.rotate_every is not None:
         why = f"`lease.rotate_every`, counted from {timestamp(started)}"
         reasons.append((started + rules.rotate_every, why))
     if newest.outdated:
         reasons.append((context.now, newest.outdated))
-    elif has_former_chain(newest.mirror, target.secret.content, context):
+    elif has_outdated_ca_chain(newest.mirror, target.secret.content, context):
         reasons.append((context.now, "the chain of its issuer has changed"))
-    if suspicion := why_suspected(newest.mirror, context):
+    if suspicion := why_crashes_call_for_reissue(newest.mirror, context):
         reasons.append((context.now, suspicion))
-    request = asked_in_vault(target, newest.mirror, context.vault)
+    request = pending_rotate_on_request(target, newest.mirror, context.vault)
     if request:
         reasons.append((context.now, f"a write to {request.path} requested it"))
-    if rolled_back(generations[0].mirror):
+    if is_rolled_back_by_operator(generations[0].mirror):
         reasons = []
     at, why = min(reasons, default=(None, expiry_reason))
-    return Due(at, is_open, forced_at, why, by_expiry=why == expiry_reason)
+    return RotationSchedule(at, is_open, forced_at, why, by_expiry=why == expiry_reason)
 
 
-def asks_again(target: Target, newest: SecretVersion, due: Due, vault: VaultView) -> bool:
+def is_retry_requested_in_vault(
+    target: SecretTarget, newest: SecretVersion, due: RotationSchedule, vault: VaultView
+) -> bool:
     """Return whether a write to ``rotate_on`` requests another try after a failed one."""
-    return not due.open and asked_in_vault(target, newest, vault) is not None
+    return not due.open and pending_rotate_on_request(target, newest, vault) is not None
 
 
-def asked_in_vault(target: Target, newest: SecretVersion, vault: VaultView) -> Request | None:
+def pending_rotate_on_request(
+    target: SecretTarget, newest: SecretVersion, vault: VaultView
+) -> RotationRequest | None:
     """Return the version of ``rotate_on`` that requests a successor to ``newest``, if any."""
     path = target.secret.lease.rotate_on
     document = vault.paths.get(path) if path else None
     if path is None or not isinstance(document, KvDocument):
         return None
-    return rotation_request(path, document, newest)
+    return unanswered_rotation_request(path, document, newest)
 
 
-def rotation_request(path: Source, document: KvDocument, newest: SecretVersion) -> Request | None:
+def unanswered_rotation_request(
+    path: Source, document: KvDocument, newest: SecretVersion
+) -> RotationRequest | None:
     """Return the current version of a ``rotate_on`` path, unless ``newest`` answers it."""
     if document.current not in document.versions:
         return None
     kv_version = document.versions[document.current]
     answered = newest.requested is not None and newest.requested.created == kv_version.created
-    if answered or instant(kv_version.created) / 1e9 <= _requests_count_from(newest):
+    if answered or parse_nanoseconds(kv_version.created) / 1e9 <= _requests_count_from(newest):
         return None
-    return Request(str(path), document.current, kv_version.created, kv_version.created_by)
+    return RotationRequest(str(path), document.current, kv_version.created, kv_version.created_by)
 
 
 def _requests_count_from(version: SecretVersion) -> float:
@@ -159,81 +173,87 @@ def _requests_count_from(version: SecretVersion) -> float:
     A static password may be much older than its Docker secret, so a label names the last request
     that it answers. Only without that label does the engine's date of the Docker secret count.
     """
-    created = instant(version.identity.created) / 1e9
-    if version.identity.source.ending != Ending.ROTATION:
+    created = parse_nanoseconds(version.identity.created) / 1e9
+    if version.identity.source.ending != InvalidatedBy.ROTATION:
         return created  # it is issued when it is mirrored; the engine's clock may differ
     if version.leased and version.leased.requests_after:
         with suppress(ValueError):
-            return max(created, instant(version.leased.requests_after) / 1e9)
-    return version.created if version.created - created > A_WHILE else created
+            return max(created, parse_nanoseconds(version.leased.requests_after) / 1e9)
+    return version.created if version.created - created > MAX_ISSUE_TO_MIRROR_DELAY else created
 
 
-def _only_jobs_have(version: SecretVersion, swarm: SwarmView) -> bool:
+def _is_used_only_by_jobs(version: SecretVersion, swarm: SwarmView) -> bool:
     users = swarm.services_by_secret.get(version.id, ())
-    jobs = (service.reruns and not version.is_rolling_to(service.id) for service in users)
-    return bool(users) and all(jobs) and version.id not in swarm.back_ids
+    jobs = (
+        service.update_would_rerun and not version.is_rolling_to(service.id) for service in users
+    )
+    return bool(users) and all(jobs) and version.id not in swarm.rollback_target_ids
 
 
-def _awaited(
+def _former_versions_to_wait_for(
     former: Sequence[SecretVersion], newest: SecretVersion, context: Context
 ) -> list[SecretVersion]:
     """Return the former generations that services can be expected to leave."""
     swarm = context.swarm
     # Jobs are never updated and prove nothing, so nothing waits for them.
-    awaited = [version for version in former if not _only_jobs_have(version, swarm)]
+    awaited = [version for version in former if not _is_used_only_by_jobs(version, swarm)]
     # Nor do the others wait for a service that cannot be scheduled, once they have moved on (I8).
-    if awaited and (newest.may_be_followed or is_stuck(newest, (), swarm, context.now)):
+    if awaited and (
+        newest.is_rollout_complete or is_stalled_by_crashes(newest, (), swarm, context.now)
+    ):
         return [version for version in awaited if version.id not in swarm.ids_awaiting_a_node]
     return awaited
 
 
-def _shares_a_lockout(version: SecretVersion, context: Context) -> bool:
+def _service_has_other_dead_credential(version: SecretVersion, context: Context) -> bool:
     """Return whether a service of a generation has a dead credential of another secret."""
     swarm = context.swarm
     for service in swarm.services_by_secret.get(version.id, ()):
-        for other in map(swarm.mirror_by_id.get, service.secret_ids - {version.id}):
+        for other in map(swarm.version_by_id.get, service.secret_ids - {version.id}):
             if other is None or other.instance != context.instance:
                 continue
-            if other.leased and generation_of(other, context).is_barred:
+            if other.leased and generation_of(other, context).is_withheld:
                 return True
     return False
 
 
-def _is_rotation_open(usable: Sequence[Generation], target: Target, context: Context) -> bool:
+def _is_rotation_unfinished(
+    usable: Sequence[Generation], target: SecretTarget, context: Context
+) -> bool:
     """Return whether the rotation to the newest generation is unfinished."""
     swarm, newest = context.swarm, usable[0].mirror
-    former = [g.mirror for g in usable[1:] if not awaits_correction(g.mirror, context)]
-    has_third_user = newest.identity.source.ending != Ending.ROTATION
+    former = [g.mirror for g in usable[1:] if not awaits_role_correction(g.mirror, context)]
+    has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:
-        former = _awaited(former, newest, context)
+        former = _former_versions_to_wait_for(former, newest, context)
     # The newest generation has yet to prove itself.
-    if not newest.may_be_followed:
+    if not newest.is_rollout_complete:
         # Services that fail after their bake may do so until the next generation comes. They only
         # keep the former one from being revoked.
-        if is_stuck(newest, former, swarm, context.now):
+        if is_stalled_by_crashes(newest, former, swarm, context.now):
             # A pair would set this password aside, which another dead credential must not cause.
-            return not has_third_user and _shares_a_lockout(newest, context)
+            return not has_third_user and _service_has_other_dead_credential(newest, context)
         # Services without tasks prove nothing, and may stay so for ever: the rotation then finishes
         # when the former generation is retired.
-        proving = bool(target.secret.services) and not swarm.is_at_rest(newest.id)
-        return bool(former) or (proving and not _only_jobs_have(newest, swarm))
+        proving = bool(target.secret.services) and not swarm.is_used_only_at_zero_tasks(newest.id)
+        return bool(former) or (proving and not _is_used_only_by_jobs(newest, swarm))
     # A service that fails on a good generation stays on the former one. That must not keep the
     # other services from the next.
     if newest.quarantined:
         return False
     # Nor must tasks on nodes that are down: they may be down for a long time.
     if has_third_user:
-        former = [version for version in former if not swarm.is_lost(version.id)]
+        former = [version for version in former if not swarm.is_only_on_down_nodes(version.id)]
     return bool(former)
 
 
-SAME_TIME = 30.0
+SCHEDULE_TOLERANCE = 30.0
 """Seconds within which two scheduled times count as equal: schedules are in minutes."""
 
 
 @dataclass(frozen=True, slots=True)
-class Standby:
+class IdleRoleRotation:
     """The idle role of a static pair, when Vault rotates it no later than the role in use.
 
     A rotation restarts a ``rotation_period``, but does not postpone a ``rotation_schedule``. So the
@@ -253,7 +273,7 @@ class Standby:
     collides: bool
 
 
-def standby_of(generation: Generation, context: Context) -> Standby | None:
+def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleRotation | None:
     """Return how the other role's schedule restricts a switch; None if it does not."""
     document, leased = (
         context.vault.paths.get(generation.mirror.identity.source),
@@ -263,9 +283,19 @@ def standby_of(generation: Generation, context: Context) -> Standby | None:
         return None
     for name, role in document.roles.items():
         at = role.scheduled
-        if name != leased.role and at is not None and at < generation.hard_end + SAME_TIME:
+        if name != leased.role and at is not None and at < generation.hard_end + SCHEDULE_TOLERANCE:
             futile = document.roles[leased.role].scheduled is not None
-            collides = futile and at > generation.hard_end - SAME_TIME
+            collides = futile and at > generation.hard_end - SCHEDULE_TOLERANCE
             imminent = not collides and at < context.now + 2 * context.rollout.timeout
-            return Standby(name, at, futile, imminent, collides)
+            return IdleRoleRotation(name, at, futile, imminent, collides)
     return None
+
+
+# Former names, which are released.
+Due = RotationSchedule
+due_of = rotation_schedule_of
+asks_again = is_retry_requested_in_vault
+asked_in_vault = pending_rotate_on_request
+rotation_request = unanswered_rotation_request
+Standby = IdleRoleRotation
+standby_of = idle_role_rotation_of

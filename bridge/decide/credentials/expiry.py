@@ -11,73 +11,82 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.deadlines import ENTRY_REMOVED, NO_SUCCESSOR, Deadline
-from bridge.decide.credentials.stage import Stage
-from bridge.decide.decision import Decision, total
+from bridge.decide.credentials.deadlines import (
+    OBSTACLE_ENTRY_REMOVED,
+    OBSTACLE_NO_SUCCESSOR,
+    CredentialDeadline,
+)
+from bridge.decide.credentials.stage import GenerationStage
+from bridge.decide.decision import Decision, merge_decisions
 from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import EVERYTHING, NOT_ASKED, Seen
+from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 
-IN_DANGER = 1 / 3
+ALARM_TTL_SHARE = 1 / 3
 """Remaining share of a lease's TTL below which it is in danger. Renewal is due at two thirds."""
 
-_ALARMS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
+_ALARM_REASONS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
 _AT_ONCE = -inf
 _NEVER = inf
-_MOST_NAMED = 5
+_MAX_NAMES_IN_MESSAGE = 5
 _HOUR = 3600.0
 
 
-def alarms_of(deadlines: Sequence[Deadline], decided: Decision, context: Context) -> Decision:
+def plan_expiry_alarms(
+    deadlines: Sequence[CredentialDeadline], decided: Decision, context: Context
+) -> Decision:
     """Return the alarms that are on, and the times of the later ones."""
     if not deadlines:
         return Decision()
-    alarmed = {hold.secret for hold in decided.holds if hold.reason in _ALARMS}
+    alarmed = {hold.secret for hold in decided.holds if hold.reason in _ALARM_REASONS}
     rules = {secret.name: secret.lease for secret in context.desired.secrets}
     decisions = []
     alike_groups = grouped(
-        ((d.generation.mirror.id, d.obstacle, d.is_leaving), d) for d in deadlines
+        ((d.generation.mirror.id, d.obstacle, d.is_being_replaced), d) for d in deadlines
     )
     for alike in alike_groups.values():
         name = alike[0].secret
         alarm_at = _alarm_time(alike[0], rules.get(name, LeaseRules()), context.rollout.timeout)
         # The secret as a whole may have an alarm already.
         if alarm_at <= context.now and name not in alarmed:
-            decisions.append(Decision(holds=tuple(_alarms(alike, context))))
+            decisions.append(Decision(holds=tuple(_alarm_holds(alike, context))))
         times = [alarm_at]
-        ends = alike[0].lifetime.ends
-        if ends and (alike[0].obstacle or alarm_at <= context.now):
-            times += (ends - _HOUR, ends)  # the text changes
+        expires_at = alike[0].lifetime.expires_at
+        if expires_at and (alike[0].obstacle or alarm_at <= context.now):
+            times += (expires_at - _HOUR, expires_at)  # the text changes
         wake = tuple(at for at in times if context.now < at < _NEVER)
-        decisions.append(Decision(wake=wake).about(name))
-    return total(decisions)
+        decisions.append(Decision(wake=wake).for_secret(name))
+    return merge_decisions(decisions)
 
 
-def _alarm_time(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
+def _alarm_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float) -> float:
     lifetime, obstacle = deadline.lifetime, deadline.obstacle
     source = deadline.generation.mirror.identity.source
-    if deadline.is_leaving:
+    if deadline.is_being_replaced:
         return _NEVER
-    if obstacle == ENTRY_REMOVED or (obstacle and lifetime.is_over):
+    if obstacle == OBSTACLE_ENTRY_REMOVED or (obstacle and lifetime.is_invalid):
         return _AT_ONCE
-    if lifetime.ends is None:
+    if lifetime.expires_at is None:
         # It may end at any moment, unless it is being renewed.
-        is_pending = lifetime.failure is None or lifetime.failure.reason == Reason.LOOKING_AGAIN
+        is_pending = (
+            lifetime.lookup_failure is None
+            or lifetime.lookup_failure.reason == Reason.LOOKING_AGAIN
+        )
         return _AT_ONCE if obstacle and not is_pending else _NEVER
     if obstacle is None and source.is_renewed_by_vault:
         return _NEVER  # a single static role gets its next password only when this one ends
-    return lifetime.ends - _notice(deadline, rules, timeout)
+    return lifetime.expires_at - _alarm_lead_time(deadline, rules, timeout)
 
 
-def _notice(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
+def _alarm_lead_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float) -> float:
     """Return the seconds by which the alarm precedes a known end."""
     lifetime, source = deadline.lifetime, deadline.generation.mirror.identity.source
     time_for_rollouts = min(2 * timeout, lifetime.length / 2)
@@ -85,19 +94,19 @@ def _notice(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
         return time_for_rollouts / 2  # the forced rollout may still succeed
     if deadline.obstacle.reason == Reason.RELEASE_FAILED:
         time_for_rollouts *= 2  # warn before the forced rollout stops a healthy task
-    if lifetime.failure and source.has_lease:
-        return lifetime.length * IN_DANGER  # a short outage wakes nobody
-    if deadline.obstacle == NO_SUCCESSOR or source.is_renewed_by_vault:
+    if lifetime.lookup_failure and source.has_lease:
+        return lifetime.length * ALARM_TTL_SHARE  # a short outage wakes nobody
+    if deadline.obstacle == OBSTACLE_NO_SUCCESSOR or source.is_renewed_by_vault:
         return time_for_rollouts  # the successor comes from outside, and may come late
     return max(time_for_rollouts, rules.rotate_before * lifetime.length / 2)
 
 
-def _alarms(alike: Sequence[Deadline], context: Context) -> Iterator[Hold]:
+def _alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -> Iterator[Hold]:
     """Yield an alarm for each holder of one credential, with a message that names them all."""
     first = alike[0]
-    obstacle, failure = first.obstacle, first.lifetime.failure
-    is_undated = first.lifetime.ends is None and not first.lifetime.is_over
-    if is_undated and obstacle and obstacle.reason in VAULT_AWAY:
+    obstacle, failure = first.obstacle, first.lifetime.lookup_failure
+    is_undated = first.lifetime.expires_at is None and not first.lifetime.is_invalid
+    if is_undated and obstacle and obstacle.reason in VAULT_UNAVAILABLE:
         # That is true of all leased secrets at once, and equal messages are shown as one.
         message = f"{obstacle.text}; the credential in use {_expiry_text(first, context)}"
         yield Hold(
@@ -105,16 +114,16 @@ def _alarms(alike: Sequence[Deadline], context: Context) -> Iterator[Hold]:
         )
         return
     names = [deadline.service or "its alias" for deadline in alike]
-    holders = ", ".join(names[:_MOST_NAMED])
-    if names[_MOST_NAMED:]:
-        holders += f" and {len(names) - _MOST_NAMED} more"
+    holders = ", ".join(names[:_MAX_NAMES_IN_MESSAGE])
+    if names[_MAX_NAMES_IN_MESSAGE:]:
+        holders += f" and {len(names) - _MAX_NAMES_IN_MESSAGE} more"
     message = (
         f"the credential of {first.generation.mirror.docker_name} {_expiry_text(first, context)},"
         f" and {holders} still {'have' if names[1:] else 'has'} it"
     )
     if obstacle:
         message += f"; {obstacle.text}"
-    if failure and obstacle == ENTRY_REMOVED:
+    if failure and obstacle == OBSTACLE_ENTRY_REMOVED:
         message += f"; {failure.reason}: {failure.message}"
     for deadline in alike:
         yield Hold(
@@ -127,98 +136,107 @@ def _alarms(alike: Sequence[Deadline], context: Context) -> Iterator[Hold]:
         )
 
 
-def _expiry_text(deadline: Deadline, context: Context) -> str:
-    lifetime, ends = deadline.lifetime, _shown_end(deadline, context)
-    if ends is not None and ends <= context.now:
-        return f"{'expired' if lifetime.is_over else 'was due to expire'} at {timestamp(ends)}"
-    if lifetime.is_over:
+def _expiry_text(deadline: CredentialDeadline, context: Context) -> str:
+    lifetime, expires_at = deadline.lifetime, _displayed_expiry(deadline, context)
+    if expires_at is not None and expires_at <= context.now:
+        return (
+            f"{'expired' if lifetime.is_invalid else 'was due to expire'} at "
+            f"{timestamp(expires_at)}"
+        )
+    if lifetime.is_invalid:
         return "is no longer valid"
-    if deadline.generation.stage == Stage.DOUBTFUL:
+    if deadline.generation.stage == GenerationStage.DOUBTFUL:
         return "was not found in Vault"
-    if ends is not None:
-        return f"expires at {timestamp(ends)}"
-    if lifetime.failure:
+    if expires_at is not None:
+        return f"expires at {timestamp(expires_at)}"
+    if lifetime.lookup_failure:
         return "may expire at any moment (the bridge cannot look up when)"
     if context.vault.inferred:
         return "will expire (`status --vault` says when)"
     return "expires at its maximum TTL (the bridge cannot look up when)"
 
 
-def _shown_end(deadline: Deadline, context: Context) -> float | None:
+def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float | None:
     """Return the end of a credential, in a form that does not change with each lookup."""
-    ends = deadline.generation.promised_expiry(deadline.lifetime.ends)
-    is_exact = deadline.generation.mirror.identity.source.ending == Ending.EXPIRY
-    if ends is None or is_exact or ends <= context.now + _HOUR:
-        return ends
-    return ends // 60 * 60  # it may be shown for weeks, and each new text is written to Vault
+    expires_at = deadline.generation.expiry_to_report(deadline.lifetime.expires_at)
+    is_exact = deadline.generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
+    if expires_at is None or is_exact or expires_at <= context.now + _HOUR:
+        return expires_at
+    return expires_at // 60 * 60  # it may be shown for weeks, and each new text is written to Vault
 
 
 # --- Findings -------------------------------------------------------------------------------------
 
 
-def services_in_outage(
-    deadlines: Iterable[Deadline], alarms: Mapping[str, Hold], context: Context
+def services_at_risk_in_outage(
+    deadlines: Iterable[CredentialDeadline], alarms: Mapping[str, Hold], context: Context
 ) -> Iterator[tuple[str, Reason]]:
     """Yield each service whose credential may have expired in an outage, with its reason."""
     for deadline in deadlines:
         alarm = alarms.get(deadline.secret)
         reason = alarm.cause if alarm else None
-        answer = context.vault.at(deadline.generation.mirror.identity.source)
-        if context.vault.inferred and isinstance(answer, Unreadable) and answer != NOT_ASKED:
+        answer = context.vault.result_for(deadline.generation.mirror.identity.source)
+        if context.vault.inferred and isinstance(answer, Unreadable) and answer != NOT_QUERIED:
             reason = answer.reason  # a command has the leader's error, but not its alarm
-        if reason and reason in VAULT_AWAY:
+        if reason and reason in VAULT_UNAVAILABLE:
             yield deadline.service, reason
 
 
-def with_first_expiry(errors: Seen, deadlines: Iterable[Deadline], context: Context) -> Seen:
+def with_expiry_in_outage_message(
+    errors: VaultErrors, deadlines: Iterable[CredentialDeadline], context: Context
+) -> VaultErrors:
     """Add the time left to the outage that the leader publishes: no command can look it up then."""
-    outage = errors.get(EVERYTHING)
+    outage = errors.get(ALL_SECRETS)
     in_use = [deadline for deadline in deadlines if deadline.service]
-    if outage is None or outage.reason not in VAULT_AWAY or not in_use:
+    if outage is None or outage.reason not in VAULT_UNAVAILABLE or not in_use:
         return errors
-    first = min(in_use, key=lambda deadline: (deadline.lifetime.ends or _AT_ONCE, deadline.secret))
+    first = min(
+        in_use, key=lambda deadline: (deadline.lifetime.expires_at or _AT_ONCE, deadline.secret)
+    )
     expiry = _expiry_text(first, context)
     message = f"{outage.message}; the leader reports that the credential of {first.secret} {expiry}"
-    return {EVERYTHING: replace(outage, message=message)}
+    return {ALL_SECRETS: replace(outage, message=message)}
 
 
-def has_lost_credential(deadlines: Iterable[Deadline]) -> bool:
+def has_lost_credential(deadlines: Iterable[CredentialDeadline]) -> bool:
     """Return whether a service has a credential that no longer works."""
-    return any(deadline.service and deadline.lifetime.is_over for deadline in deadlines)
+    return any(deadline.service and deadline.lifetime.is_invalid for deadline in deadlines)
 
 
-def first_expiry(deadlines: Iterable[Deadline], context: Context) -> float | None:
+def first_expiry(deadlines: Iterable[CredentialDeadline], context: Context) -> float | None:
     """Return when the first credential expires that its holder is not leaving; None if unknown."""
     times = []
     for deadline in deadlines:
-        is_only_renamed = deadline.secret in context.unmapped and not deadline.obstacle
-        if not (deadline.is_leaving or is_only_renamed):
-            times.append(_shown_end(deadline, context))
+        is_only_renamed = deadline.secret in context.unconfigured_versions and not deadline.obstacle
+        if not (deadline.is_being_replaced or is_only_renamed):
+            times.append(_displayed_expiry(deadline, context))
     return min(filter(None, times), default=None)
 
 
 def leases_of_removed_entry(
-    leases: Iterable[LeaseCondition], deadlines: Iterable[Deadline]
+    leases: Iterable[LeaseCondition], deadlines: Iterable[CredentialDeadline]
 ) -> tuple[LeaseCondition, ...]:
     """Return the leases of a secret that has left the configuration, as a status shows them."""
     by_number = {d.generation.mirror.identity.version: d for d in deadlines}
-    return tuple(_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
+    return tuple(_lease_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
 
 
-def _of_removed_entry(lease: LeaseCondition, deadline: Deadline | None) -> LeaseCondition:
+def _lease_of_removed_entry(
+    lease: LeaseCondition, deadline: CredentialDeadline | None
+) -> LeaseCondition:
     """Return a lease with its true end, and without a next step that will never come."""
-    if deadline is None or deadline.obstacle != ENTRY_REMOVED:
+    if deadline is None or deadline.obstacle != OBSTACLE_ENTRY_REMOVED:
         return lease
     lifetime = deadline.lifetime
     if lease.static:
-        lease = replace(lease, lease_ends=lifetime.ends)
-    if lease.static or lifetime.is_over:
+        lease = replace(lease, lease_ends=lifetime.expires_at)
+    if lease.static or lifetime.is_invalid:
         lease = replace(lease, next="nothing replaces it", next_at=None)
-    return lease if lifetime.failure else replace(lease, hard_end=lifetime.ends)
+    return lease if lifetime.lookup_failure else replace(lease, hard_end=lifetime.expires_at)
 
 
 def alarm_finding(
-    alarm: Hold, deadlines: Sequence[Deadline], context: Context, *, is_only_outage: bool
+    alarm: Hold, deadlines: Sequence[CredentialDeadline], context: Context, *, is_only_outage: bool
 ) -> StatusFinding:
     """Return the finding for a secret's alarm.
 
@@ -228,7 +246,7 @@ def alarm_finding(
     if alarm.cause == Reason.LEASE_VANISHED:
         # That says more than the alarm, and is the documented reason for a pipeline's lease.
         alarm = replace(alarm, reason=Reason.LEASE_VANISHED)
-    if alarm.cause not in VAULT_AWAY:
+    if alarm.cause not in VAULT_UNAVAILABLE:
         return alarm.as_finding(Rank.EXPIRES, State.HELD)
     is_guess = first_expiry(deadlines, context) is None and not has_lost_credential(deadlines)
     rank = Rank.MAY_EXPIRE if is_guess and is_only_outage else Rank.EXPIRES_IN_OUTAGE

@@ -12,27 +12,36 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.due import Due, due_of
-from bridge.decide.credentials.lifetimes import lapsed_ids
-from bridge.decide.credentials.losses import losses_forgotten_at, repeated_losses
-from bridge.decide.credentials.renew import tend
-from bridge.decide.credentials.replacing import with_company, with_mint, with_shared_retries
-from bridge.decide.credentials.split import split_credentials
-from bridge.decide.credentials.stage import Generation, Stage, forced_from, generation_of
-from bridge.decide.credentials.usable import (
-    with_former_generations,
-    with_generations,
-    with_kv_leases,
+from bridge.decide.credentials.due import RotationSchedule, rotation_schedule_of
+from bridge.decide.credentials.lifetimes import ids_expired_without_lookup
+from bridge.decide.credentials.losses import losses_forgotten_at, repeated_losses_notice
+from bridge.decide.credentials.renew import plan_renewals_and_revocations
+from bridge.decide.credentials.replacing import (
+    with_issue_or_hold,
+    with_rotations_batched,
+    with_shared_retries,
 )
-from bridge.decide.decision import Decision, total
-from bridge.decide.versions.choose import MANY
-from bridge.decide.versions.target import Target
-from bridge.model.configuration.window import opening_of
+from bridge.decide.credentials.split import split_credential_holds
+from bridge.decide.credentials.stage import (
+    Generation,
+    GenerationStage,
+    forced_rotation_time,
+    generation_of,
+)
+from bridge.decide.credentials.usable import (
+    with_former_role_generations,
+    with_kv_leases,
+    with_usable_generation,
+)
+from bridge.decide.decision import Decision, merge_decisions
+from bridge.decide.versions.choose import MANY_MISSING_THRESHOLD
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.actions import (
     Annotate,
     Chain,
+    CredentialStep,
     RollService,
-    Tend,
     TendGeneration,
     action_key,
 )
@@ -42,14 +51,14 @@ from bridge.model.stored.secret_version import by_order
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import ENDED
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED
 
 Generations = Mapping[str, Sequence[Generation]]
 """The generations of each secret, newest first, by secret name."""
 
 
 @dataclass(frozen=True, slots=True)
-class Credentials:
+class LeaseDecision:
     """The result of the step that renews and revokes credentials.
 
     Attributes:
@@ -69,66 +78,75 @@ def generations_by_name(context: Context) -> dict[str, list[Generation]]:
     leased secret that has no readable lease counts as ended.
     """
     leased = {s.name for s in context.desired.secrets if s.leased or s.content.lease}
-    versions = [v for v in context.mirrors if v.leased or v.secret in leased]
+    versions = [v for v in context.own_versions if v.leased or v.secret in leased]
     by_name: dict[str, list[Generation]] = {}
     for version in sorted(versions, key=by_order, reverse=True):
         by_name.setdefault(version.secret, []).append(generation_of(version, context))
     return by_name
 
 
-def generations_of(target: Target, generations: Generations) -> list[Generation]:
+def configured_source_generations(
+    target: SecretTarget, generations: Generations
+) -> list[Generation]:
     """Return the generations that come from the secret's configured source."""
     of_secret = generations.get(target.secret.name, ())
     current = {version.id for version in target.mirrors} if of_secret else set()
     return [generation for generation in of_secret if generation.mirror.id in current]
 
 
-def with_leases(
-    targets: Sequence[Target], generations: Generations, context: Context
-) -> list[Target]:
+def with_credentials_to_issue(
+    targets: Sequence[SecretTarget], generations: Generations, context: Context
+) -> list[SecretTarget]:
     """Return the targets with their usable generations, and those to issue in this cycle."""
-    in_force = {
-        t.secret.name: _in_force(t, generations, context.swarm) for t in targets if t.secret.leased
+    for_scheduling = {
+        t.secret.name: _generations_for_scheduling(t, generations, context.swarm)
+        for t in targets
+        if t.secret.leased
     }
-    results: list[Target] = []
+    results: list[SecretTarget] = []
     for target in targets:
         result = target
-        current = generations_of(target, generations) if target.secret.leased else []
+        current = configured_source_generations(target, generations) if target.secret.leased else []
         if target.secret.content.lease:
-            result = with_kv_leases(target, generations_of(target, generations), context)
+            result = with_kv_leases(
+                target, configured_source_generations(target, generations), context
+            )
         elif target.secret.leased:
-            result = with_generations(target, current)
-            result = with_mint(result, in_force[target.secret.name], context)
-        former = _of_former_source(target, generations)
+            result = with_usable_generation(target, current)
+            result = with_issue_or_hold(result, for_scheduling[target.secret.name], context)
+        former = _former_source_generations(target, generations)
         if former:
-            result = with_former_generations(result, former)
-        if lapsed := lapsed_ids(generations.get(target.secret.name, ()), context):
-            result = replace(result, lapsed=lapsed)
+            result = with_former_role_generations(result, former)
+        if lapsed := ids_expired_without_lookup(generations.get(target.secret.name, ()), context):
+            result = replace(result, presumed_expired_ids=lapsed)
         urgent = _urgent_reasons([*current, *former], context)
         results.append(replace(result, urgent=urgent) if urgent else result)
-    results = with_shared_retries(results, in_force, context)
-    return with_company(results, in_force, context)
+    results = with_shared_retries(results, for_scheduling, context)
+    return with_rotations_batched(results, for_scheduling, context)
 
 
-def _in_force(target: Target, generations: Generations, swarm: SwarmView) -> list[Generation]:
+def _generations_for_scheduling(
+    target: SecretTarget, generations: Generations, swarm: SwarmView
+) -> list[Generation]:
     """Return the generations that decide when the next one is issued, newest first.
 
     After the first one of the configured source, those of a former source count too while a service
     has them: they expire and get lost like any other. One that Vault does not answer for is left
     out, since its mount may be gone for good.
     """
-    current = generations_of(target, generations)
+    current = configured_source_generations(target, generations)
     if not current:
         return []
     former = [
         generation
-        for generation in _of_former_source(target, generations)
-        if generation.mirror.id in swarm.services_by_secret and generation.stage != Stage.UNKNOWN
+        for generation in _former_source_generations(target, generations)
+        if generation.mirror.id in swarm.services_by_secret
+        and generation.stage != GenerationStage.UNKNOWN
     ]
     return [*current, *former]
 
 
-def _of_former_source(target: Target, generations: Generations) -> list[Generation]:
+def _former_source_generations(target: SecretTarget, generations: Generations) -> list[Generation]:
     """Return the generations that come from a source that the secret had before."""
     former = {version.id for version in target.others if version.leased}
     if not former:
@@ -136,9 +154,9 @@ def _of_former_source(target: Target, generations: Generations) -> list[Generati
     return [g for g in generations.get(target.secret.name, ()) if g.mirror.id in former]
 
 
-def look_after_leases(
-    targets: Sequence[Target], generations: Generations, context: Context, *, frozen: bool
-) -> Credentials:
+def plan_lease_actions(
+    targets: Sequence[SecretTarget], generations: Generations, context: Context, *, frozen: bool
+) -> LeaseDecision:
     """Return the renewals and revocations, also for secrets that left the configuration.
 
     Args:
@@ -150,34 +168,40 @@ def look_after_leases(
     )
     leased = {name: of_secret for name, of_secret in with_lease if of_secret}
     # Nothing replaces the expired lease of a removed entry, so it would count for ever.
-    frozen = frozen or _many_vanished(leased[name] for name in leased.keys() & by_name.keys())
+    frozen = frozen or _have_many_leases_vanished(
+        leased[name] for name in leased.keys() & by_name.keys()
+    )
     conditions: dict[str, tuple[LeaseCondition, ...]] = {}
     decisions: list[Decision] = []
     for name, of_secret in sorted(leased.items()):
         target = by_name.get(name)
-        due: Due | None = None
+        due: RotationSchedule | None = None
         if target and target.secret.leased:
-            due = due_of(target, _in_force(target, leased, context.swarm), context)
-        of_leases, conditions[name] = tend(target, of_secret, due, context, frozen=frozen)
+            due = rotation_schedule_of(
+                target, _generations_for_scheduling(target, leased, context.swarm), context
+            )
+        of_leases, conditions[name] = plan_renewals_and_revocations(
+            target, of_secret, due, context, frozen=frozen
+        )
         of_leases += Decision(wake=losses_forgotten_at(of_secret, context))
-        of_leases += Decision(wake=_forced_times(of_secret, context))
-        decisions.append(of_leases.about(name))
-        if notice := repeated_losses(of_secret, context):
+        of_leases += Decision(wake=_forced_rotation_times(of_secret, context))
+        decisions.append(of_leases.for_secret(name))
+        if notice := repeated_losses_notice(of_secret, context):
             decisions.append(Decision(notices=(notice,)))
-    decision = _one_end_per_credential(total(decisions), context.swarm)
-    opening = opening_of(context.rollout.windows, context.now)
+    decision = _one_ended_mark_per_credential(merge_decisions(decisions), context.swarm)
+    opening = next_window_opening(context.rollout.windows, context.now)
     decision += Decision(
         holds=(
-            *_unreadable_requests(context),
-            *_refused_revocations(decision, context),
-            *split_credentials(context.desired),
+            *_unreadable_rotate_on_holds(context),
+            *_refused_revocation_holds(decision, context),
+            *split_credential_holds(context.desired),
         ),
         wake=() if opening is None else (opening,),
     )
-    return Credentials(decision, conditions, frozen)
+    return LeaseDecision(decision, conditions, frozen)
 
 
-def spare(credentials: Credentials, rollouts: Decision) -> Credentials:
+def keep_rollout_targets(credentials: LeaseDecision, rollouts: Decision) -> LeaseDecision:
     """Do not retire a credential that a service gets in this cycle.
 
     When one service has failed on it and was rolled back, the next service gets its turn. For that
@@ -196,10 +220,10 @@ def _retires_any(chain: Chain, version_ids: set[str]) -> bool:
     action = chain[0]
     if not isinstance(action, TendGeneration):
         return False
-    return action.step == Tend.RETIRE and action.secret_id in version_ids
+    return action.step == CredentialStep.RETIRE and action.secret_id in version_ids
 
 
-def _one_end_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
+def _one_ended_mark_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
     """Return the decision with at most one ``ended`` mark for each credential.
 
     Several versions may share a credential, and only the last of them revokes it. If the last two
@@ -209,8 +233,8 @@ def _one_end_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
     noted: set[tuple[str, ...]] = set()
     for chain in decision.chains:
         action = chain[-1]
-        if isinstance(action, Annotate) and ENDED in action.put:
-            ties = swarm.mirror_by_id[action.secret_id].ties
+        if isinstance(action, Annotate) and EXPIRED_OR_REVOKED in action.put:
+            ties = swarm.version_by_id[action.secret_id].credential_keys
             if not noted.isdisjoint(ties):
                 continue
             noted.update(ties)
@@ -218,7 +242,7 @@ def _one_end_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
     return replace(decision, chains=tuple(chains))
 
 
-def _many_vanished(generations: Iterable[Sequence[Generation]]) -> bool:
+def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> bool:
     """Return whether so many leases vanished at once that Vault was restored, or is empty."""
     secrets = 0
     missing = 0
@@ -226,18 +250,25 @@ def _many_vanished(generations: Iterable[Sequence[Generation]]) -> bool:
         if not of_secret:
             continue
         secrets += 1
-        newest = next((g for g in of_secret if g.stage != Stage.RETIRING), None)
-        if newest and newest.stage in (Stage.VANISHED, Stage.DOUBTFUL):
+        newest = next((g for g in of_secret if g.stage != GenerationStage.RETIRING), None)
+        if newest and newest.stage in (GenerationStage.VANISHED, GenerationStage.DOUBTFUL):
             missing += 1
-    return missing >= MANY and missing * 2 >= secrets
+    return missing >= MANY_MISSING_THRESHOLD and missing * 2 >= secrets
 
 
 def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict[str, str]:
     """Return why services must leave a generation despite windows and limits, by its id."""
     urgent: dict[str, str] = {}
     for generation in generations:
-        version, forced_at = generation.mirror, forced_from(generation, context.rollout.timeout)
-        if generation.stage in (Stage.VANISHED, Stage.RETIRING, Stage.ENDED):
+        version, forced_at = (
+            generation.mirror,
+            forced_rotation_time(generation, context.rollout.timeout),
+        )
+        if generation.stage in (
+            GenerationStage.VANISHED,
+            GenerationStage.RETIRING,
+            GenerationStage.ENDED,
+        ):
             urgent[version.id] = f"the credential of {version.docker_name} is no longer valid"
         elif forced_at is not None and context.now >= forced_at and generation.hard_end is not None:
             when = timestamp(generation.hard_end)
@@ -245,18 +276,30 @@ def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict
     return urgent
 
 
-def _forced_times(generations: Iterable[Generation], context: Context) -> tuple[float, ...]:
+def _forced_rotation_times(
+    generations: Iterable[Generation], context: Context
+) -> tuple[float, ...]:
     """Return the times to come from which services must leave a valid generation."""
-    times = (forced_from(g, context.rollout.timeout) for g in generations if not g.over)
+    times = (
+        forced_rotation_time(g, context.rollout.timeout)
+        for g in generations
+        if not g.is_retired_or_lost
+    )
     return tuple(at for at in times if at is not None and at > context.now)
 
 
 _REVOCATION_STEPS = frozenset(
-    (Tend.SHORTEN, Tend.REVOKE, Tend.RELEASE, Tend.ROTATE, Tend.REVOKE_CERTIFICATE)
+    (
+        CredentialStep.SHORTEN,
+        CredentialStep.REVOKE,
+        CredentialStep.RELEASE,
+        CredentialStep.ROTATE,
+        CredentialStep.REVOKE_CERTIFICATE,
+    )
 )
 
 
-def _refused_revocations(decision: Decision, context: Context) -> list[Hold]:
+def _refused_revocation_holds(decision: Decision, context: Context) -> list[Hold]:
     """Return a hold for each revocation that Vault refuses; ``renew`` reports renewals."""
     holds: list[Hold] = []
     for chain in decision.chains:
@@ -277,7 +320,7 @@ def _refused_revocations(decision: Decision, context: Context) -> list[Hold]:
     return holds
 
 
-def _unreadable_requests(context: Context) -> list[Hold]:
+def _unreadable_rotate_on_holds(context: Context) -> list[Hold]:
     """Return a hold for each ``rotate_on`` path that cannot be read."""
     holds: list[Hold] = []
     for secret in context.desired.secrets:
@@ -285,9 +328,17 @@ def _unreadable_requests(context: Context) -> list[Hold]:
         document = context.vault.paths.get(path) if path else None
         if (
             isinstance(document, Unreadable)
-            and not document.away
+            and not document.is_vault_unavailable
             and document.reason != Reason.PATH_MISSING
         ):
             message = f"lease.rotate_on: {document.message}"
             holds.append(Hold(secret=secret.name, reason=document.reason, message=message))
     return holds
+
+
+# Former names, which are released.
+Credentials = LeaseDecision
+generations_of = configured_source_generations
+with_leases = with_credentials_to_issue
+look_after_leases = plan_lease_actions
+spare = keep_rollout_targets

@@ -21,18 +21,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.crashes import crashes_in_a_row
-from bridge.decide.credentials.due import asked_in_vault
-from bridge.decide.credentials.stage import Generation, Stage, forced_from, has_expired
-from bridge.decide.credentials.usable import failed, is_suspect
-from bridge.decide.versions.target import Target, name_holder
+from bridge.decide.credentials.crashes import consecutive_crash_reissues
+from bridge.decide.credentials.due import pending_rotate_on_request
+from bridge.decide.credentials.stage import (
+    Generation,
+    GenerationStage,
+    forced_rotation_time,
+    has_expired,
+)
+from bridge.decide.credentials.usable import has_generation_failed, is_suspect
+from bridge.decide.versions.target import SecretTarget, secret_occupying_name
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased
-from bridge.model.stored.requests import Do, Request, asked_for
+from bridge.model.stored.requests import RequestCommand, RotationRequest, requested_by_label
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.user_place import place_label
-from bridge.model.text.times import instant, moment, timestamp
+from bridge.model.stored.user_location import user_location_label
+from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import (
     NEVER_ROTATED,
     Document,
@@ -43,34 +48,34 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import CRASHES, REQUESTS_AFTER, SHAPE, TRIES, VANISHED
 
-VANISHED_WITHIN = 3600.0
+LOSS_COUNT_WINDOW = 3600.0
 """Seconds for which a vanished lease counts towards ``MOST_VANISHED``."""
 
 
-def recently_vanished(version: SecretVersion, context: Context) -> list[str]:
-    """Return the times at which earlier generations vanished, within ``VANISHED_WITHIN``."""
+def recent_loss_times(version: SecretVersion, context: Context) -> list[str]:
+    """Return the times at which earlier generations vanished, within ``LOSS_COUNT_WINDOW``."""
     times = version.leased.vanished if version.leased else ()
-    since = context.memory.since
-    after = context.now - VANISHED_WITHIN
-    return [at for at in times if since(version.id, moment(at), context.now) > after]
+    since = context.memory.event_time
+    after = context.now - LOSS_COUNT_WINDOW
+    return [at for at in times if since(version.id, parse_seconds(at), context.now) > after]
 
 
-def is_new_revocation(generation: Generation, newest: SecretVersion, context: Context) -> bool:
+def is_uncounted_loss(generation: Generation, newest: SecretVersion, context: Context) -> bool:
     """Return whether a generation has vanished, and that has yet to be counted."""
-    if generation.stage != Stage.VANISHED:
+    if generation.stage != GenerationStage.VANISHED:
         return False
     if has_expired(generation.mirror, context):
         return False  # nobody revoked a lease that merely expired, as in an outage of Vault
     if generation.hard_end is not None and generation.hard_end <= context.now:
         return False  # nor a static password that Vault rotated at the end of its period
     # A replacement that failed has counted the loss already.
-    known_then = generation.mirror.leased.vanished if generation.mirror.leased else ()
-    known_now = newest.leased.vanished if newest.leased else ()
-    return set(known_now) <= set(known_then)
+    losses_then = generation.mirror.leased.vanished if generation.mirror.leased else ()
+    losses_now = newest.leased.vanished if newest.leased else ()
+    return set(losses_now) <= set(losses_then)
 
 
-def mint(
-    target: Target,
+def issue_action(
+    target: SecretTarget,
     generations: Sequence[Generation],
     reason: Reason,
     why: str,
@@ -90,60 +95,64 @@ def mint(
     if newest is None and isinstance(document, StaticDocument):
         role, rotate = _first_role(role, document)
     labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
-    requester_labels, position = _answered_requests(target, newest, role, context, rotate=rotate)
+    requester_labels, position = _answered_request_labels(
+        target, newest, role, context, rotate=rotate
+    )
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
         version=number,
         content=secret.content,
         docker_name=docker_name,
-        labels=labels | place_label(document) | position | requester_labels,
+        labels=labels | user_location_label(document) | position | requester_labels,
         reason=reason,
         why=why,
         role=role,
         rotate=rotate,
         precheck=secret.precheck,
         untried=bool(generations)
-        and not any(lasts(generation, context) for generation in generations),
+        and not any(lasts_until_next_try(generation, context) for generation in generations),
         issuer=_issuer_fingerprint(document),
         request=" ".join(requester_labels.values()),
     )
 
 
-def _answered_requests(
-    target: Target, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
+def _answered_request_labels(
+    target: SecretTarget, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return the labels of the requests that a generation answers, and ``REQUESTS_AFTER``.
 
     A static password from before a request may be the one that has leaked, so that request stays
     open for the next generation.
     """
-    vault_request = asked_in_vault(target, newest, context.vault) if newest else None
+    vault_request = pending_rotate_on_request(target, newest, context.vault) if newest else None
     in_vault = vault_request.label if vault_request else {}
-    by_operator = _operator_label(target, context)
+    by_operator = _rotate_request_label(target, context)
     document = context.vault.paths.get(target.secret.source)
     if not isinstance(document, StaticDocument):
         return by_operator | in_vault, {}
     if not rotate:
         by_operator = {}  # no clock that Vault shares shows which came first
-        if _password_is_older(role, document, vault_request):
+        if _is_password_older_than_request(role, document, vault_request):
             return {}, {REQUESTS_AFTER: timestamp(0)}
-    written = _last_request(target, context)
+    written = _last_rotate_on_write(target, context)
     return by_operator | in_vault, {REQUESTS_AFTER: written} if written else {}
 
 
 def _was_replaced_in_vault(generation: Generation) -> bool:
     # Vault would hand out a dead password again, so its role needs a rotation.
-    return generation.stage == Stage.VANISHED and not generation.dead
+    return generation.stage == GenerationStage.VANISHED and not generation.dead
 
 
-def _next_free_name(target: Target, context: Context) -> tuple[int, str]:
+def _next_free_name(target: SecretTarget, context: Context) -> tuple[int, str]:
     """Return the next number whose Docker name nobody has taken, and that name."""
     secret = target.secret
-    number = max((version.identity.version for version in target.own), default=0) + 1
-    while name_holder(secret, f"{secret.stem}_v{number}", context.instance, context.swarm):
+    number = max((version.identity.version for version in target.all_versions), default=0) + 1
+    while secret_occupying_name(
+        secret, f"{secret.first_file_base_name}_v{number}", context.instance, context.swarm
+    ):
         number += 1
-    return number, f"{secret.stem}_v{number}"
+    return number, f"{secret.first_file_base_name}_v{number}"
 
 
 def _issuer_fingerprint(document: Document | Unreadable | None) -> str:
@@ -168,32 +177,32 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     live = [g.mirror for g in generations if g.live]
     kept = [version for version in live if not _is_abandoned(version, context)]
     # A deploy may name a password that is being retired. Its role cannot be rotated then.
-    retiring = [g.mirror for g in generations if g.stage == Stage.RETIRING]
+    retiring = [g.mirror for g in generations if g.stage == GenerationStage.RETIRING]
     in_specs = context.swarm.services_by_secret
     named = [version for version in (*live, *retiring) if version.id in in_specs]
-    if named and _is_idle_in_a_lockout(kept, generations, context):
+    if named and _are_unused_during_lockout(kept, generations, context):
         kept = []  # no service returns to it from a lost password, and its role is the free one
     used = kept or named
     return used[0].leased if used else None
 
 
-def _is_idle_in_a_lockout(
+def _are_unused_during_lockout(
     versions: Sequence[SecretVersion], generations: Sequence[Generation], context: Context
 ) -> bool:
     """Return whether no spec has any of these versions, while one has a lost credential."""
     in_specs = context.swarm.services_by_secret
     if any(version.id in in_specs for version in versions):
         return False
-    return any(g.over and g.mirror.id in in_specs for g in generations)
+    return any(g.is_retired_or_lost and g.mirror.id in in_specs for g in generations)
 
 
 def _is_abandoned(version: SecretVersion, context: Context) -> bool:
     """Return whether a generation failed, or is quarantined and all services have left it."""
     unused = version.id not in context.swarm.services_by_secret
-    return failed(version) or (version.quarantined and unused)
+    return has_generation_failed(version) or (version.quarantined and unused)
 
 
-def _last_request(target: Target, context: Context) -> str | None:
+def _last_rotate_on_write(target: SecretTarget, context: Context) -> str | None:
     """Return Vault's time of the last write to ``rotate_on``; None if that is unknown."""
     path = target.secret.lease.rotate_on
     document = context.vault.paths.get(path) if path else None
@@ -205,28 +214,28 @@ def _last_request(target: Target, context: Context) -> str | None:
     return None
 
 
-def _password_is_older(
-    role: str, document: Document | Unreadable | None, request: Request | None
+def _is_password_older_than_request(
+    role: str, document: Document | Unreadable | None, request: RotationRequest | None
 ) -> bool:
     """Return whether Vault last rotated a static role before a write to ``rotate_on``."""
     if request is None or not isinstance(document, StaticDocument) or role not in document.roles:
         return False
-    return instant(document.roles[role].rotated) < instant(request.created)
+    return parse_nanoseconds(document.roles[role].rotated) < parse_nanoseconds(request.created)
 
 
-def _operator_label(target: Target, context: Context) -> dict[str, str]:
+def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, str]:
     """Return the label by which a generation answers a ``rotate``, whichever rule made it due."""
-    request = context.swarm.wish_to(Do.ROTATE, target.secret.name)
-    if request is None or any(version.answers(request) for version in target.mirrors):
+    request = context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name)
+    if request is None or any(version.was_issued_after(request) for version in target.mirrors):
         return {}
-    return asked_for(request, Do.ROTATE)
+    return requested_by_label(request, RequestCommand.ROTATE)
 
 
-def lasts(generation: Generation, context: Context) -> bool:
+def lasts_until_next_try(generation: Generation, context: Context) -> bool:
     """Return whether services may stay on a generation until the next one can be tried."""
-    if not generation.live or failed(generation.mirror):
+    if not generation.live or has_generation_failed(generation.mirror):
         return False
-    forced = forced_from(generation, context.rollout.timeout)
+    forced = forced_rotation_time(generation, context.rollout.timeout)
     return forced is None or context.now < forced
 
 
@@ -238,16 +247,23 @@ def _history_labels(
     if newest is None or newest.leased is None:
         return {}
     labels: dict[str, str] = {}
-    crashes = crashes_in_a_row(newest, context)
-    if failed(newest) or is_suspect(newest):
+    crashes = consecutive_crash_reissues(newest, context)
+    if has_generation_failed(newest) or is_suspect(newest):
         labels[TRIES] = str(newest.leased.tries + 1)
         crashes = newest.leased.crashes
     if crashes:
         labels[CRASHES] = str(crashes)
-    vanished_at = recently_vanished(newest, context)
-    revoked = any(is_new_revocation(generation, newest, context) for generation in generations)
+    vanished_at = recent_loss_times(newest, context)
+    revoked = any(is_uncounted_loss(generation, newest, context) for generation in generations)
     if reason == Reason.LEASE_VANISHED and revoked:
         vanished_at.append(timestamp(context.now))
     if vanished_at:
         labels[VANISHED] = ",".join(vanished_at)
     return labels
+
+
+# Former names, which are released.
+recently_vanished = recent_loss_times
+is_new_revocation = is_uncounted_loss
+mint = issue_action
+lasts = lasts_until_next_try

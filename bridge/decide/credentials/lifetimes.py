@@ -11,16 +11,18 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Generation, Stage, renew_lease
+from bridge.decide.credentials.stage import Generation, GenerationStage, lease_renewal_action
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import Tend, action_key
+from bridge.model.cycle.actions import CredentialStep, action_key
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import CredentialState, Life, RoleDocument, Unknown
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import InvalidatedBy, Source
 
-_INVALID = frozenset((Stage.VANISHED, Stage.RETIRING, Stage.ENDED))
+_INVALID_STAGES = frozenset(
+    (GenerationStage.VANISHED, GenerationStage.RETIRING, GenerationStage.ENDED)
+)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -28,109 +30,131 @@ class Lifetime:
     """The time for which a credential works, if nobody steps in.
 
     Attributes:
-        ends: Seconds since the epoch; None if unknown.
+        expires_at: Seconds since the epoch; None if unknown.
         length: Its whole lifetime in seconds, or the TTL of a lease that is not renewed.
-        is_over: Whether it no longer works.
-        failure: Why the bridge cannot look it up or renew it; None if it can.
+        is_invalid: Whether it no longer works.
+        lookup_failure: Why the bridge cannot look it up or renew it; None if it can.
     """
 
-    ends: float | None = None
+    expires_at: float | None = None
     length: float = 0.0
-    is_over: bool = False
-    failure: Unknown | None = None
+    is_invalid: bool = False
+    lookup_failure: Unknown | None = None
 
 
 def lifetime_of(generation: Generation, context: Context) -> Lifetime:
     """Return a generation's lifetime, by Vault's latest answer or else by an earlier one."""
     version = generation.mirror
-    if generation.stage in _INVALID:
-        return Lifetime(is_over=True)
-    if version.identity.source.ending == Ending.EXPIRY:
-        lifetime = _until(generation.hard_end, generation.lease, context)  # from its labels
-        return replace(lifetime, is_over=lifetime.is_over or bool(generation.rejected))
+    if generation.stage in _INVALID_STAGES:
+        return Lifetime(is_invalid=True)
+    if version.identity.source.ending == InvalidatedBy.EXPIRY:
+        # from its labels
+        lifetime = _lifetime_until(generation.hard_end, generation.lease, context)
+        return replace(lifetime, is_invalid=lifetime.is_invalid or bool(generation.rejected))
     if context.vault.inferred:
         return Lifetime()  # the times of such a view are made up
-    if version.identity.source.ending == Ending.ROTATION:
-        return _of_password(version, context)
-    return _of_lease(generation, context)
+    if version.identity.source.ending == InvalidatedBy.ROTATION:
+        return _password_lifetime(version, context)
+    return _lease_lifetime(generation, context)
 
 
-def lapsed_ids(generations: Iterable[Generation], context: Context) -> frozenset[str]:
+def ids_expired_without_lookup(
+    generations: Iterable[Generation], context: Context
+) -> frozenset[str]:
     """Return the ids of the generations that have expired while they could not be looked up."""
-    unknown = (generation for generation in generations if generation.stage == Stage.UNKNOWN)
-    return frozenset(g.mirror.id for g in unknown if lifetime_of(g, context).is_over)
+    unknown = (
+        generation for generation in generations if generation.stage == GenerationStage.UNKNOWN
+    )
+    return frozenset(g.mirror.id for g in unknown if lifetime_of(g, context).is_invalid)
 
 
-def _until(ends: float | None, life: Life | None, context: Context) -> Lifetime:
-    if ends is None or life is None:
+def _lifetime_until(expires_at: float | None, life: Life | None, context: Context) -> Lifetime:
+    if expires_at is None or life is None:
         return Lifetime()
-    return Lifetime(ends=ends, length=ends - life.started, is_over=ends <= context.now)
+    return Lifetime(
+        expires_at=expires_at,
+        length=expires_at - life.started,
+        is_invalid=expires_at <= context.now,
+    )
 
 
-def _of_password(version: SecretVersion, context: Context) -> Lifetime:
+def _password_lifetime(version: SecretVersion, context: Context) -> Lifetime:
     state = _password_state(version, context)
     if state.over:
-        return Lifetime(is_over=True)
+        return Lifetime(is_invalid=True)
     life = state.life or context.memory.lives.get(version.id)
     failure = None if state.life else state.unknown
     if life is None:
-        return Lifetime(failure=failure)
+        return Lifetime(lookup_failure=failure)
     # The clock proves nothing: Vault rotates late while it is sealed, or its database is down.
-    return Lifetime(ends=life.ends, length=life.granted, failure=failure)
+    return Lifetime(expires_at=life.ends, length=life.granted, lookup_failure=failure)
 
 
 def _password_state(version: SecretVersion, context: Context) -> CredentialState:
     source = version.identity.source
-    started = context.memory.since(version.id, moment(version.identity.created), context.now)
+    started = context.memory.event_time(
+        version.id, parse_seconds(version.identity.created), context.now
+    )
     return source.state_of(version, context.vault.role(source), started, looked=True)
 
 
-def _of_lease(generation: Generation, context: Context) -> Lifetime:
+def _lease_lifetime(generation: Generation, context: Context) -> Lifetime:
     version = generation.mirror
     if not generation.live:
         # Only a lease that Vault has just confirmed is renewed.
         life = generation.lease or context.memory.lives.get(version.id)
-        return _unrenewed(life, generation.unknown, context)
-    lifetime = _until(_maximum_expiry(generation, context), generation.lease, context)
-    renewals = ((Tend.RENEW_LEASE, generation.lease), (Tend.RENEW_CUSTODY, generation.custody))
+        return _lifetime_without_renewal(life, generation.unknown, context)
+    lifetime = _lifetime_until(_maximum_expiry(generation, context), generation.lease, context)
+    renewals = (
+        (CredentialStep.RENEW_LEASE, generation.lease),
+        (CredentialStep.RENEW_CUSTODY, generation.custody),
+    )
     for step, life in renewals:
-        backoff = context.memory.backoffs.get(action_key(replace(renew_lease(version), step=step)))
-        if backoff and life and (lifetime.ends is None or life.ends < lifetime.ends):
-            lifetime = _unrenewed(life, Unknown(backoff.reason, backoff.message), context)
+        backoff = context.memory.backoffs.get(
+            action_key(replace(lease_renewal_action(version), step=step))
+        )
+        if backoff and life and (lifetime.expires_at is None or life.ends < lifetime.expires_at):
+            lifetime = _lifetime_without_renewal(
+                life, Unknown(backoff.reason, backoff.message), context
+            )
     return lifetime
 
 
-def _unrenewed(life: Life | None, failure: Unknown | None, context: Context) -> Lifetime:
+def _lifetime_without_renewal(
+    life: Life | None, failure: Unknown | None, context: Context
+) -> Lifetime:
     if life is None:
-        return Lifetime(failure=failure)
-    is_over = life.ends <= context.now
-    return Lifetime(ends=life.ends, length=life.granted, is_over=is_over, failure=failure)
+        return Lifetime(lookup_failure=failure)
+    has_expired = life.ends <= context.now
+    return Lifetime(
+        expires_at=life.ends, length=life.granted, is_invalid=has_expired, lookup_failure=failure
+    )
 
 
 def _maximum_expiry(generation: Generation, context: Context) -> float | None:
     """Return when a renewed lease ends; None if only its custody token's distant limit is known."""
-    lease, hard_end, source = generation.lease, generation.hard_end, generation.mirror.lease_role
+    lease, max_expiry, source = generation.lease, generation.hard_end, generation.mirror.lease_role
     role = context.vault.role(source) if source else None
     if isinstance(role, RoleDocument) and role.max_ttl:
-        return hard_end
-    if lease and hard_end is not None and hard_end <= lease.ends + lease.granted:
-        return hard_end  # no further renewal is needed to reach it
+        return max_expiry
+    if lease and max_expiry is not None and max_expiry <= lease.ends + lease.granted:
+        return max_expiry  # no further renewal is needed to reach it
     return None
 
 
-def last_known_lives(context: Context) -> dict[str, Life]:
+def last_known_validity(context: Context) -> dict[str, Life]:
     """Return the life of each lease and static password by Vault's last answer, by version id."""
     lives: dict[str, Life] = {}
-    for version in context.mirrors:
+    for version in context.own_versions:
         if version.leased is None or version.leased.ended:
             continue
-        if life := _observed_life(version, context) or context.memory.lives.get(version.id):
+        if life := _observed_validity(version, context) or context.memory.lives.get(version.id):
             lives[version.id] = life
     return lives
 
 
-def _observed_life(version: SecretVersion, context: Context) -> Life | None:
-    if version.identity.source.ending == Ending.ROTATION:
+def _observed_validity(version: SecretVersion, context: Context) -> Life | None:
+    if version.identity.source.ending == InvalidatedBy.ROTATION:
         return _password_state(version, context).life
     view = context.vault.generations.get(version.id)
     if view is None or not isinstance(view.lease, Life):
@@ -143,7 +167,7 @@ def _observed_life(version: SecretVersion, context: Context) -> Life | None:
 def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[Source, ...]:
     """Return the roles that have left the configuration while their credentials are in use."""
     roles: dict[Source | None, None] = {}
-    for version in swarm.mirrors:
+    for version in swarm.versions:
         if version.leased is None or version.leased.ended or version.instance != desired.instance:
             continue
         source = version.identity.source
@@ -151,9 +175,9 @@ def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[So
         is_needed = version.id in swarm.used_ids or bool(version.leased.user_place)
         if source.namespace != namespace or not is_needed:
             continue
-        if source.ending == Ending.ROTATION:
+        if source.ending == InvalidatedBy.ROTATION:
             roles[source] = None
         elif version.leased.lease:
             roles[version.lease_role] = None
-    known = set(desired.sources) if roles else ()
-    return tuple(role for role in roles if role and role not in known)
+    configured_sources = set(desired.sources) if roles else ()
+    return tuple(role for role in roles if role and role not in configured_sources)

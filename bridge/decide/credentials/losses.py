@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.issue import VANISHED_WITHIN, is_new_revocation, recently_vanished
+from bridge.decide.credentials.issue import LOSS_COUNT_WINDOW, is_uncounted_loss, recent_loss_times
 from bridge.decide.credentials.stage import Generation, why_vanished
 from bridge.model.advice.step import (
     Command,
@@ -29,28 +29,32 @@ from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 
-MOST_VANISHED = 2
-"""Losses within ``VANISHED_WITHIN`` that are replaced without any pause."""
+MAX_LOSSES_WITHOUT_PAUSE = 2
+"""Losses within ``LOSS_COUNT_WINDOW`` that are replaced without any pause."""
 
-FIRST_PAUSE = 30.0
-LONGEST_PAUSE = 180.0
+FIRST_REPLACEMENT_PAUSE = 30.0
+MAX_REPLACEMENT_PAUSE = 180.0
 """Seconds between two replacements after that; the pause doubles with each further loss."""
 
 
-def pause_after_loss(lost: Generation, newest: SecretVersion, context: Context) -> Hold | None:
+def hold_after_repeated_loss(
+    lost: Generation, newest: SecretVersion, context: Context
+) -> Hold | None:
     """Return the hold that delays the replacement of a lost generation; None if it is due."""
-    earlier = recently_vanished(newest, context)
-    if len(earlier) < MOST_VANISHED or not is_new_revocation(lost, newest, context):
+    earlier = recent_loss_times(newest, context)
+    if len(earlier) < MAX_LOSSES_WITHOUT_PAUSE or not is_uncounted_loss(lost, newest, context):
         return None
     losses = len(earlier) + 1
-    replaced_at = context.memory.since(newest.id, moment(earlier[-1]), context.now)
-    until = replaced_at + backoff_delay(losses - MOST_VANISHED, FIRST_PAUSE, LONGEST_PAUSE)
+    replaced_at = context.memory.event_time(newest.id, parse_seconds(earlier[-1]), context.now)
+    until = replaced_at + backoff_delay(
+        losses - MAX_LOSSES_WITHOUT_PAUSE, FIRST_REPLACEMENT_PAUSE, MAX_REPLACEMENT_PAUSE
+    )
     if until <= context.now:
         return None
     message = (
-        f"{why_vanished(lost)}; {_describe(losses)} The next credential is issued at"
+        f"{why_vanished(lost)}; {_describe_losses(losses)} The next credential is issued at"
         f" {timestamp(until)}"
     )
     reason = Reason.LEASE_UNSTABLE
@@ -58,27 +62,29 @@ def pause_after_loss(lost: Generation, newest: SecretVersion, context: Context) 
     return Hold(secret=newest.secret, reason=reason, message=message, until=until, steps=steps)
 
 
-def repeated_losses(generations: Sequence[Generation], context: Context) -> Hold | None:
+def repeated_losses_notice(generations: Sequence[Generation], context: Context) -> Hold | None:
     """Return the notice of repeated losses, which stays after they were replaced.
 
     Losses that come minutes apart are replaced at once, so no hold would ever report them.
     """
     newest = generations[0].mirror
-    losses = len(recently_vanished(newest, context))
-    if losses <= MOST_VANISHED:
+    losses = len(recent_loss_times(newest, context))
+    if losses <= MAX_LOSSES_WITHOUT_PAUSE:
         return None
-    return Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=_describe(losses))
+    return Hold(
+        secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=_describe_losses(losses)
+    )
 
 
 def losses_forgotten_at(generations: Sequence[Generation], context: Context) -> tuple[float, ...]:
     """Return the times at which losses stop counting, if there are enough to have an effect."""
     newest = generations[0].mirror
-    losses = recently_vanished(newest, context)
-    if len(losses) < MOST_VANISHED:
+    losses = recent_loss_times(newest, context)
+    if len(losses) < MAX_LOSSES_WITHOUT_PAUSE:
         return ()
-    times = (context.memory.since(newest.id, moment(at), context.now) for at in losses)
-    return tuple(lost_at + VANISHED_WITHIN for lost_at in times)
+    times = (context.memory.event_time(newest.id, parse_seconds(at), context.now) for at in losses)
+    return tuple(lost_at + LOSS_COUNT_WINDOW for lost_at in times)
 
 
-def _describe(losses: int) -> str:
+def _describe_losses(losses: int) -> str:
     return f"{losses} credentials were lost within an hour: is somebody revoking them?"

@@ -19,67 +19,72 @@ There are three limits:
 from __future__ import annotations
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.remembered import remembered_expiry
-from bridge.decide.credentials.renew import tend
-from bridge.decide.credentials.revoke import SLACK
-from bridge.decide.credentials.stage import Generation, Stage, generation_of, renew_lease
+from bridge.decide.credentials.remembered_expiry import remembered_expiry
+from bridge.decide.credentials.renew import plan_renewals_and_revocations
+from bridge.decide.credentials.revoke import GRACE_TOLERANCE
+from bridge.decide.credentials.stage import (
+    Generation,
+    GenerationStage,
+    generation_of,
+    lease_renewal_action,
+)
 from bridge.decide.decision import Decision
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import Annotate, Tend, TendGeneration, action_key
+from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration, action_key
 from bridge.model.cycle.last_read import LastRead
-from bridge.model.cycle.plan import Plan, keeps_alive
+from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
 from bridge.model.reporting.outage import KeptCredential
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Life
-from bridge.model.versions.labels import ENDED, RETIRING
-from bridge.model.versions.source import Ending
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
+from bridge.model.versions.source import InvalidatedBy
 
-OVERDUE = 1 / 2
+RENEWAL_OVERDUE_SHARE = 1 / 2
 """Share of the granted TTL below which a renewal has evidently failed; it is due at two thirds."""
 
-SHORTEST_PAUSE = 1.0
-LONGEST_PAUSE = 60.0
+MIN_LOOKUP_PAUSE = 1.0
+MAX_LOOKUP_PAUSE = 60.0
 """Bounds, in seconds, of the pause between two lookups while no renewal is scheduled."""
 
 
-def retired_by(plan: Plan) -> frozenset[str]:
+def ids_retired_by(plan: Plan) -> frozenset[str]:
     """Return the ids of the generations that a plan marks as retiring or ended."""
     ids: set[str] = set()
     for chain in plan.chains:
         for action in chain:
             match action:
-                case TendGeneration(step=Tend.RETIRE):
+                case TendGeneration(step=CredentialStep.RETIRE):
                     ids.add(action.secret_id)
-                case Annotate() if RETIRING in action.put or ENDED in action.put:
+                case Annotate() if RETIRING in action.put or EXPIRED_OR_REVOKED in action.put:
                     ids.add(action.secret_id)
                 case _:
                     pass
     return frozenset(ids)
 
 
-def versions_to_keep(last_read: LastRead, instance: str) -> list[SecretVersion]:
+def versions_to_keep_alive(last_read: LastRead, instance: str) -> list[SecretVersion]:
     """Return the generations that services have, may have got since the read, or are yet to get."""
     swarm = last_read.swarm
-    needed_ids = swarm.used_ids | swarm.back_ids
+    needed_ids = swarm.used_ids | swarm.rollback_target_ids
     kept: list[SecretVersion] = []
-    for version in swarm.mirrors:
+    for version in swarm.versions:
         leased = version.leased
         if version.instance != instance or leased is None:
             continue
-        if leased.over or version.id in last_read.retired:
+        if leased.is_retiring_or_invalid or version.id in last_read.retired:
             continue  # retiring is final
-        if version.id in needed_ids or _may_be_on_its_way(version, swarm):
+        if version.id in needed_ids or _may_still_be_rolled_out(version, swarm):
             kept.append(version)
     return kept
 
 
-def _may_be_on_its_way(version: SecretVersion, swarm: SwarmView) -> bool:
+def _may_still_be_rolled_out(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a rollout or a rollback may yet give a generation to a service."""
-    if version.withdrawn:
+    if version.is_quarantined_for_all:
         return False
-    for other in swarm.mirrors_of(version.instance, version.secret):
-        if version.order < other.order and other.may_be_followed and not other.quarantined:
+    for other in swarm.versions_of(version.instance, version.secret):
+        if version.order < other.order and other.is_rollout_complete and not other.quarantined:
             return False
     return True
 
@@ -87,11 +92,11 @@ def _may_be_on_its_way(version: SecretVersion, swarm: SwarmView) -> bool:
 def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
     """Return a generation's renewals that are due, and the times of its later ones."""
     generation = generation_of(version, context)
-    decision, _ = tend(None, [generation], None, context, frozen=True)
-    chains = [chain for chain in decision.chains if keeps_alive(chain)]
+    decision, _ = plan_renewals_and_revocations(None, [generation], None, context, frozen=True)
+    chains = [chain for chain in decision.chains if only_keeps_credentials_valid(chain)]
     if _is_shortened(generation, context):
         # It is left to expire, but its custody token must not end it earlier.
-        skipped = action_key(renew_lease(version))
+        skipped = action_key(lease_renewal_action(version))
         chains = [chain for chain in chains if action_key(chain[0]) != skipped]
     return Decision(chains=tuple(chains), wake=decision.wake)
 
@@ -103,42 +108,42 @@ def _is_shortened(generation: Generation, context: Context) -> bool:
         return False  # its last renewal granted the usual TTL
     # A longer grant has another cause, such as a role whose TTL was raised since.
     configured = (s.lease for s in context.desired.secrets if s.name == version.secret)
-    return lease.granted <= next(configured, LeaseRules()).grace + SLACK
+    return lease.granted <= next(configured, LeaseRules()).grace + GRACE_TOLERANCE
 
 
-def next_lookup(version: SecretVersion, context: Context) -> float:
+def next_lookup_at(version: SecretVersion, context: Context) -> float:
     """Return when to look a generation up again, and renew it if that is due."""
     decision, now = renewals_in_outage(version, context), context.now
     generation, times = generation_of(version, context), list(decision.wake)
     if decision.chains or not times or generation.hard_end == _expiry(generation, context):
         # A renewal has failed, Vault does not answer, or no renewal helps unless the role changes.
-        ends = [life.ends for life in (generation.lease, generation.custody) if life]
-        expiry = min(ends, default=remembered_expiry(version, context.memory))
-        pause = LONGEST_PAUSE
+        expiries = [life.ends for life in (generation.lease, generation.custody) if life]
+        expiry = min(expiries, default=remembered_expiry(version, context.memory))
+        pause = MAX_LOOKUP_PAUSE
         if expiry is not None and expiry > now:
-            pause = min(max(SHORTEST_PAUSE, (expiry - now) / 8), LONGEST_PAUSE)
-        elif expiry is None and generation.unknown and generation.unknown.away:
-            pause = SHORTEST_PAUSE  # it may expire at any moment
+            pause = min(max(MIN_LOOKUP_PAUSE, (expiry - now) / 8), MAX_LOOKUP_PAUSE)
+        elif expiry is None and generation.unknown and generation.unknown.is_vault_unavailable:
+            pause = MIN_LOOKUP_PAUSE  # it may expire at any moment
         times.append(now + pause)
     return min(times)
 
 
-def kept_credential(version: SecretVersion, context: Context) -> KeptCredential:
+def credential_status_in_outage(version: SecretVersion, context: Context) -> KeptCredential:
     """Return a generation's expiries, and the deadline for the swarm's return."""
     generation, source = generation_of(version, context), version.identity.source
     expires = _expiry(generation, context)
     lives = [life for life in (generation.lease, generation.custody) if life]
     deadlines = [generation.hard_end]
-    if generation.stage != Stage.ALIVE or not source.has_lease:
+    if generation.stage != GenerationStage.ALIVE or not source.has_lease:
         deadlines.append(expires)  # nothing renews it
     else:
-        deadlines += [life.ends for life in lives if _is_overdue(life, context.now)]
+        deadlines += [life.ends for life in lives if _is_renewal_overdue(life, context.now)]
     deadline = min((at for at in deadlines if at is not None), default=None)
     return KeptCredential(
         secret=version.secret,
         version=version.identity.version,
         renewed=source.has_lease,
-        static=source.ending == Ending.ROTATION,
+        static=source.ending == InvalidatedBy.ROTATION,
         expires=expires,
         custody_expires=generation.custody.ends if generation.custody else None,
         hard_end=generation.hard_end,
@@ -155,5 +160,12 @@ def _expiry(generation: Generation, context: Context) -> float | None:
     return min((at for at in times if at is not None), default=generation.hard_end)
 
 
-def _is_overdue(life: Life, now: float) -> bool:
-    return life.ends - now < life.granted * OVERDUE
+def _is_renewal_overdue(life: Life, now: float) -> bool:
+    return life.ends - now < life.granted * RENEWAL_OVERDUE_SHARE
+
+
+# Former names, which are released.
+retired_by = ids_retired_by
+versions_to_keep = versions_to_keep_alive
+next_lookup = next_lookup_at
+kept_credential = credential_status_in_outage

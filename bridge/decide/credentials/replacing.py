@@ -16,69 +16,79 @@ from typing import Literal
 
 from bridge.decide.context import Context
 from bridge.decide.credentials import losses
-from bridge.decide.credentials.crashes import crashes_go_on
-from bridge.decide.credentials.due import Due, asked_in_vault, asks_again, due_of, standby_of
-from bridge.decide.credentials.issue import lasts, mint
+from bridge.decide.credentials.crashes import crashes_persist_after_reissue
+from bridge.decide.credentials.due import (
+    RotationSchedule,
+    idle_role_rotation_of,
+    is_retry_requested_in_vault,
+    pending_rotate_on_request,
+    rotation_schedule_of,
+)
+from bridge.decide.credentials.issue import issue_action, lasts_until_next_try
 from bridge.decide.credentials.stage import (
     Generation,
-    Stage,
-    forced_from,
+    GenerationStage,
+    forced_rotation_time,
     why_vanished,
 )
 from bridge.decide.credentials.usable import (
-    failed,
-    failed_for,
-    failures_of,
+    failed_service_ids,
+    failure_quarantines,
+    has_generation_failed,
+    is_rolled_back_by_operator,
     is_suspect,
-    rolled_back,
-    usable_of,
+    usable_generations,
 )
-from bridge.decide.versions.approvals import successor_passes_windows
-from bridge.decide.versions.failing import is_stuck
-from bridge.decide.versions.prune import needed_by
-from bridge.decide.versions.sealing import sealing_versions
-from bridge.decide.versions.target import Target, is_to_be_replaced
+from bridge.decide.versions.approvals import may_issue_outside_windows
+from bridge.decide.versions.failing import is_stalled_by_crashes
+from bridge.decide.versions.prune import why_still_needed
+from bridge.decide.versions.sealing import versions_that_sealed_vault
+from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
     Command,
     Step,
 )
 from bridge.model.backoff import backoff_delay
-from bridge.model.configuration.window import opening_of
+from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do, Pause, pause_of
+from bridge.model.stored.requests import Pause, RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, PAUSED
+from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 
-MOST_TRIES = 3
+MAX_FAILED_GENERATIONS = 3
 """Generations that may fail in a row while services have a credential that lasts."""
 
-LAST_TRIES = (1, 1 / 2, 1 / 16)
+RETRY_SHARES_BEFORE_EXPIRY = (1, 1 / 2, 1 / 16)
 """Further tries before an expiry, as the share of the time for forced rollouts that is left."""
 
-CRASH_PAUSE = 1200.0
+CRASH_RETRY_DELAY = 1200.0
 """Seconds before the next try if a generation has not cured a crash loop; it doubles each time."""
 
-MOST_VANISHED = losses.MOST_VANISHED
+MOST_VANISHED = losses.MAX_LOSSES_WITHOUT_PAUSE
 """The name under which this limit was released."""
 
-_SHARED_RETRIES = {
+_REASONS_FOR_SHARED_RETRY = {
     Reason.ROLL_FAILED: Reason.NEW_GENERATION,
     Reason.LEASE_UNSTABLE: Reason.LEASE_VANISHED,
 }
 """The holds that yield to another secret's replacement, each with the reason for issuing then."""
 
-Answer = tuple[Reason, str] | Hold | None
+IssueDecision = tuple[Reason, str] | Hold | None
 """The reason and text for issuing now; a hold if one is wanted but must wait; None if unwanted."""
 
 
-def with_mint(
-    target: Target, generations: Sequence[Generation], context: Context, *, in_turn: bool = False
-) -> Target:
+def with_issue_or_hold(
+    target: SecretTarget,
+    generations: Sequence[Generation],
+    context: Context,
+    *,
+    in_turn: bool = False,
+) -> SecretTarget:
     """Return the target with the generation to issue now, or with the hold that delays it.
 
     Args:
@@ -86,68 +96,74 @@ def with_mint(
         in_turn: Has no effect: no secret waits for another (I8).
     """
     del in_turn
-    if _is_on_trial(target, generations, context):
-        target = replace(target, on_trial=True)
+    if _is_newest_still_candidate(target, generations, context):
+        target = replace(target, is_rotation_unfinished=True)
     if target.hold:
         return target
-    if any(g.stage in (Stage.UNKNOWN, Stage.DOUBTFUL) for g in generations):
+    if any(g.stage in (GenerationStage.UNKNOWN, GenerationStage.DOUBTFUL) for g in generations):
         # Nothing is issued until Vault has confirmed the state of every generation.
         return replace(target, hold=next(iter(target.unproven.values()), None))
-    answer = _decide(target, generations, context)
+    answer = _decide_whether_to_issue(target, generations, context)
     if answer is None:
         return target
     if isinstance(answer, Hold):
-        return replace(target, hold=_mentioning_seal(answer, target, context.swarm))
+        return replace(target, hold=_with_sealed_vault_note(answer, target, context.swarm))
     reason, why = answer
     return _with_new_generation(target, generations, reason, why, context)
 
 
-def _mentioning_seal(hold: Hold, target: Target, swarm: SwarmView) -> Hold:
+def _with_sealed_vault_note(hold: Hold, target: SecretTarget, swarm: SwarmView) -> Hold:
     """Add that Vault's service gets no new generation: the secret's hold hides the service's."""
-    if not any(sealing_versions(target.mirrors, swarm)):
+    if not any(versions_that_sealed_vault(target.mirrors, swarm)):
         return hold
     seal = "Vault became sealed or unreachable, so its own service waits for an operator"
     return replace(hold, message=f"{hold.message}; {seal}")
 
 
-def _is_on_trial(target: Target, generations: Sequence[Generation], context: Context) -> bool:
+def _is_newest_still_candidate(
+    target: SecretTarget, generations: Sequence[Generation], context: Context
+) -> bool:
     if not generations or not _may_be_used(generations[0]):
         return False
     newest = generations[0].mirror
-    if newest.may_be_followed or newest.quarantined:
+    if newest.is_rollout_complete or newest.quarantined:
         return False
-    return due_of(target, generations, context).open
+    return rotation_schedule_of(target, generations, context).open
 
 
-def _decide(target: Target, generations: Sequence[Generation], context: Context) -> Answer:
+def _decide_whether_to_issue(
+    target: SecretTarget, generations: Sequence[Generation], context: Context
+) -> IssueDecision:
     pause = pause_of(context.swarm.pauses, target.secret.name)
-    if pause and not target.own:
+    if pause and not target.all_versions:
         return Hold(secret=target.secret.name, reason=Reason.PAUSED, message=pause.text)
     if pause and not generations:
         return None  # services still have a former source's version, and report on that
     if not generations:
         return Reason.NEW_GENERATION, "the secret has no credential yet"
-    due = due_of(target, generations, context)
+    due = rotation_schedule_of(target, generations, context)
     live = [g for g in generations if _may_be_used(g)]
     if pause:
         return _pause_hold(pause, generations[0].mirror, live, due, context)
     newest = generations[0]
-    if newest in live and is_to_be_replaced(newest.mirror, target.secret, context.swarm):
+    if newest in live and needs_recreating(newest.mirror, target.secret, context.swarm):
         return Reason.NEW_GENERATION, f"a file of {newest.mirror.docker_name} was removed"
     return _decide_successor(target, generations, live, due, context)
 
 
 def _may_be_used(generation: Generation) -> bool:
-    return generation.live and not (failed(generation.mirror) or generation.mirror.is_gone)
+    return generation.live and not (
+        has_generation_failed(generation.mirror) or generation.mirror.is_gone
+    )
 
 
 def _decide_successor(
-    target: Target,
+    target: SecretTarget,
     generations: Sequence[Generation],
     live: Sequence[Generation],
-    due: Due,
+    due: RotationSchedule,
     context: Context,
-) -> Answer:
+) -> IssueDecision:
     """Decide whether to replace the newest generation; the first case that applies wins.
 
     Args:
@@ -158,40 +174,50 @@ def _decide_successor(
     cannot_be_tried = _is_suspect_without_fallback(newest, live)
 
     # After a failure the retry budget applies, unless somebody requests another try.
-    has_failed = failed(newest) or cannot_be_tried or _is_stranded(generations, context)
-    if has_failed and (retry := _retry(target, generations, live, due, context)):
+    has_failed = (
+        has_generation_failed(newest)
+        or cannot_be_tried
+        or _is_service_stuck_on_expiring(generations, context)
+    )
+    if has_failed and (retry := _decide_retry(target, generations, live, due, context)):
         return retry
 
     # Services are left with no credential that works, so no window or open rotation counts.
     lost = _lost_generation(generations, live)
-    if lost and lost.stage == Stage.VANISHED and not request_reason:
-        return _after_vanishing(target, lost, newest, context)
+    if lost and lost.stage == GenerationStage.VANISHED and not request_reason:
+        return _replace_vanished_credential(target, lost, newest, context)
     if lost or not live or (cannot_be_tried and request_reason):
-        return _after_loss(newest, request_reason, context)
+        return _replace_unusable_credential(newest, request_reason, context)
 
     # A rotation to a quarantined generation never finishes, and a leak cannot wait for hours.
-    if request_reason and (newest.quarantined or _has_leaked_in_a_long_proof(newest, context)):
+    if request_reason and (newest.quarantined or _is_leaked_and_proof_overdue(newest, context)):
         due = replace(due, open=False)
-    return _by_schedule(live, due, request_reason, context)
+    return _decide_by_schedule(live, due, request_reason, context)
 
 
-def _has_leaked_in_a_long_proof(newest: SecretVersion, context: Context) -> bool:
+def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
     """Return whether a leaked generation has awaited a health check for ``rollout.timeout``."""
-    request, settings = context.swarm.wish_to(Do.ROTATE, newest.secret), context.rollout
-    if newest.may_be_followed or request is None or not request.at_once:
+    request, settings = (
+        context.swarm.pending_request(RequestCommand.ROTATE, newest.secret),
+        context.rollout,
+    )
+    if newest.is_rollout_complete or request is None or not request.at_once:
         return False
     users = context.swarm.services_by_secret.get(newest.id, ())
-    is_long = any(settings.bake_for(user.unhealthy_after) > settings.timeout for user in users)
+    is_long = any(
+        settings.bake_and_proof_seconds(user.unhealthy_after) > settings.timeout for user in users
+    )
     return is_long and context.now >= newest.created + settings.timeout
 
 
 def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
     """Return why an operator wants the newest generation replaced; None if none does."""
-    request = swarm.wish_to(Do.ROTATE, newest.secret)
+    request = swarm.pending_request(RequestCommand.ROTATE, newest.secret)
     if request is None:
         return None
     if any(
-        version.answers(request) for version in swarm.mirrors_of(newest.instance, newest.secret)
+        version.was_issued_after(request)
+        for version in swarm.versions_of(newest.instance, newest.secret)
     ):
         return None
     if request.why:
@@ -200,19 +226,23 @@ def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
 
 
 def _pause_hold(
-    pause: Pause, newest: SecretVersion, live: Sequence[Generation], due: Due, context: Context
+    pause: Pause,
+    newest: SecretVersion,
+    live: Sequence[Generation],
+    due: RotationSchedule,
+    context: Context,
 ) -> Hold | None:
     """Return a hold if a pause keeps a credential from being replaced."""
     name = newest.secret
     request_reason = _request_reason(newest, context.swarm)
     if not live:
         reason, problem = Reason.LEASE_ENDING, "the credential in use is no longer valid"
-    elif _is_forced(due, context.now):
+    elif _is_forced_by_expiry(due, context.now):
         reason, problem = Reason.LEASE_ENDING, f"the credential in use expires soon ({due.why})"
     elif request_reason:
         # It may have leaked, so the plan must not look as if nothing were to be done.
         reason, problem = Reason.PAUSED, f"the credential is to be replaced ({request_reason})"
-    elif due.has_come(context.now):
+    elif due.is_due(context.now):
         reason, problem = Reason.PAUSED, f"the credential is to be replaced ({due.why})"
     else:
         return None
@@ -220,30 +250,30 @@ def _pause_hold(
     return Hold(secret=name, reason=reason, message=message, cause=Reason.PAUSED)
 
 
-def _is_forced(due: Due, now: float) -> bool:
+def _is_forced_by_expiry(due: RotationSchedule, now: float) -> bool:
     return due.forced_at is not None and due.forced_at <= now
 
 
 # --- Scheduled and requested rotations ------------------------------------------------------------
 
 
-def _by_schedule(
-    live: Sequence[Generation], due: Due, request_reason: str | None, context: Context
-) -> Answer:
+def _decide_by_schedule(
+    live: Sequence[Generation], due: RotationSchedule, request_reason: str | None, context: Context
+) -> IssueDecision:
     """Issue when a rotation is due or requested, and at the latest when an expiry forces it."""
-    wanted = request_reason is not None or due.has_come(context.now)
-    opening = due.after_window(context.rollout.windows, context.now)
-    if successor_passes_windows(live[0].mirror, context.swarm):
+    wanted = request_reason is not None or due.is_due(context.now)
+    opening = due.window_hold_until(context.rollout.windows, context.now)
+    if may_issue_outside_windows(live[0].mirror, context.swarm):
         opening = None
     may_start = opening is None and not due.open
     if may_start and request_reason:
         return Reason.ROTATION_ASKED, request_reason
     if may_start and wanted:
         return Reason.ROTATION_DUE, due.why
-    if _is_forced(due, context.now):
+    if _is_forced_by_expiry(due, context.now):
         return Reason.FORCED_BY_EXPIRY, due.why  # this overrides windows and an open rotation
     if wanted and due.open:
-        return _open_rotation_hold(live, context)
+        return _unfinished_rotation_hold(live, context)
     if wanted and opening is not None:
         name = live[0].mirror.secret
         message = f"a new credential is issued at {timestamp(opening)} (rollout.windows)"
@@ -251,30 +281,32 @@ def _by_schedule(
     return None
 
 
-def _open_rotation_hold(live: Sequence[Generation], context: Context) -> Hold | None:
+def _unfinished_rotation_hold(live: Sequence[Generation], context: Context) -> Hold | None:
     """Return the hold that names the users of the former generation."""
     newest = live[0].mirror
     former = [generation.mirror for generation in live[1:]]
-    if not newest.may_be_followed:
+    if not newest.is_rollout_complete:
         return None  # its rollout is reported instead
     if not former:
         return None
     message = f"a new credential waits for the revocation of {former[0].docker_name}"
-    users = needed_by(former, context.swarm)
+    users = why_still_needed(former, context.swarm)
     if users:
         message += f" ({users})"
     return Hold(secret=newest.secret, reason=Reason.RETIRING, message=message, waits=True)
 
 
-def with_company(
-    targets: Iterable[Target], generations: Mapping[str, Sequence[Generation]], context: Context
-) -> list[Target]:
+def with_rotations_batched(
+    targets: Iterable[SecretTarget],
+    generations: Mapping[str, Sequence[Generation]],
+    context: Context,
+) -> list[SecretTarget]:
     """Return the targets, with rotations brought forward to share an update with others.
 
     A service whose two credentials are due within one ``rollout.timeout`` is then updated once.
     """
     targets = list(targets)
-    if opening_of(context.rollout.windows, context.now) is not None:
+    if next_window_opening(context.rollout.windows, context.now) is not None:
         return targets  # outside a window, only what must be issued is
     updated_services: set[str] = set()
     for target in targets:
@@ -290,21 +322,25 @@ def with_company(
 
 
 def with_shared_retries(
-    targets: Iterable[Target], generations: Mapping[str, Sequence[Generation]], context: Context
-) -> list[Target]:
+    targets: Iterable[SecretTarget],
+    generations: Mapping[str, Sequence[Generation]],
+    context: Context,
+) -> list[SecretTarget]:
     """Return the targets, with retries brought forward for services that get a replacement now.
 
     A service that has lost two credentials may start only once it has both (I17).
     """
     targets = list(targets)
-    locked_out = {name: _locked_out_ids(own, context.swarm) for name, own in generations.items()}
+    locked_out = {
+        name: _locked_out_service_ids(own, context.swarm) for name, own in generations.items()
+    }
     served: set[str] = set()
     for target in targets:
         if isinstance(target.create, MintGeneration):
             served |= locked_out[target.secret.name]
     for index, target in enumerate(targets):
         name = target.secret.name
-        reason = _SHARED_RETRIES.get(target.hold.reason) if target.hold else None
+        reason = _REASONS_FOR_SHARED_RETRY.get(target.hold.reason) if target.hold else None
         if reason and not served.isdisjoint(locked_out.get(name, ())):
             why = "a service has lost it together with another credential, which is replaced now"
             targets[index] = _with_new_generation(
@@ -313,23 +349,25 @@ def with_shared_retries(
     return targets
 
 
-def _locked_out_ids(generations: Iterable[Generation], swarm: SwarmView) -> set[str]:
+def _locked_out_service_ids(generations: Iterable[Generation], swarm: SwarmView) -> set[str]:
     """Return the ids of the services whose spec has a retired or lost generation."""
     service_ids: set[str] = set()
     for generation in generations:
-        if generation.over:
+        if generation.is_retired_or_lost:
             services = swarm.services_by_secret.get(generation.mirror.id, ())
-            service_ids.update(service.id for service in services if not service.stays_held)
+            service_ids.update(
+                service.id for service in services if not service.is_job_never_updated
+            )
     return service_ids
 
 
 def _with_early_rotation(
-    target: Target, generations: Sequence[Generation], context: Context
-) -> Target:
+    target: SecretTarget, generations: Sequence[Generation], context: Context
+) -> SecretTarget:
     if pause_of(context.swarm.pauses, target.secret.name):
         return target
-    due = due_of(target, generations, context)
-    if due.open or not due.has_come(context.now + context.rollout.timeout):
+    due = rotation_schedule_of(target, generations, context)
+    if due.open or not due.is_due(context.now + context.rollout.timeout):
         return target
     why = f"{due.why}; one of its services is updated now anyway"
     return _with_new_generation(target, generations, Reason.ROTATION_DUE, why, context)
@@ -346,48 +384,48 @@ def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generatio
     return is_suspect(newest) and all(generation.mirror.quarantined for generation in live)
 
 
-def _is_stranded(generations: Sequence[Generation], context: Context) -> bool:
+def _is_service_stuck_on_expiring(generations: Sequence[Generation], context: Context) -> bool:
     """Return whether a service failed on the newest generation, and its own is about to end.
 
     The newest may be good for all other services, so that nothing else would replace it.
     """
-    failed_ids = failed_for(generations[0].mirror)
+    failed_ids = failed_service_ids(generations[0].mirror)
     for former in generations[1:]:
         services = context.swarm.services_by_secret.get(former.mirror.id, ())
         if not any(service.id in failed_ids for service in services):
             continue
-        if former.over or _expires_soon(former, context):
+        if former.is_retired_or_lost or _expires_soon(former, context):
             return True
     return False
 
 
 def _expires_soon(generation: Generation, context: Context) -> bool:
-    forced_at = forced_from(generation, context.rollout.timeout)
+    forced_at = forced_rotation_time(generation, context.rollout.timeout)
     return forced_at is not None and forced_at <= context.now
 
 
-def _retry(
-    target: Target,
+def _decide_retry(
+    target: SecretTarget,
     generations: Sequence[Generation],
     live: Sequence[Generation],
-    due: Due,
+    due: RotationSchedule,
     context: Context,
-) -> Answer:
+) -> IssueDecision:
     """Decide on the next try after a failure; None if a request makes it an ordinary rotation."""
     newest = generations[0].mirror
     request_reason = _request_reason(newest, context.swarm)
-    if _is_locked_out(_in_use_by_servers(generations, context.swarm)):
+    if _is_locked_out(_in_use_except_by_held_jobs(generations, context.swarm)):
         # A request is answered at once: no window or open rotation counts in a lockout.
         if request_reason:
             return Reason.ROTATION_ASKED, request_reason
-        if request := asked_in_vault(target, newest, context.vault):
+        if request := pending_rotate_on_request(target, newest, context.vault):
             return Reason.ROTATION_DUE, f"a write to {request.path} requested it"
-    if request_reason or asks_again(target, newest, due, context.vault):
+    if request_reason or is_retry_requested_in_vault(target, newest, due, context.vault):
         return None
-    return _after_failure(generations, live, context)
+    return _retry_or_hold_after_failure(generations, live, context)
 
 
-def _after_failure(
+def _retry_or_hold_after_failure(
     generations: Sequence[Generation], live: Sequence[Generation], context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the next try after a failure, or the hold until then."""
@@ -398,21 +436,25 @@ def _after_failure(
 
     version, now = newest.mirror, context.now
     tries = version.leased.tries if version.leased else 1
-    marks = failures_of(version)
-    failed_at = max(context.memory.since(version.id, moment(mark.at), now) for mark in marks)
-    in_use = _in_use_by_servers(generations, context.swarm)
+    marks = failure_quarantines(version)
+    failed_at = max(
+        context.memory.event_time(version.id, parse_seconds(mark.at), now) for mark in marks
+    )
+    in_use = _in_use_except_by_held_jobs(generations, context.swarm)
     has_fallback = _has_fallback(newest, live)
-    did_not_help = crashes_go_on(version, context)
-    spent = MOST_TRIES if did_not_help else tries
-    until = _next_try(failed_at, spent, in_use, context.rollout.timeout, has_fallback=has_fallback)
+    did_not_help = crashes_persist_after_reissue(version, context)
+    spent = MAX_FAILED_GENERATIONS if did_not_help else tries
+    until = _next_try_at(
+        failed_at, spent, in_use, context.rollout.timeout, has_fallback=has_fallback
+    )
     if did_not_help:
         # The credential in use may be dead all the same, and the try may have come too early (I17).
-        until = min(until, failed_at + backoff_delay(tries, CRASH_PAUSE, inf))
+        until = min(until, failed_at + backoff_delay(tries, CRASH_RETRY_DELAY, inf))
     if until <= now:
         return Reason.NEW_GENERATION, f"{version.docker_name} failed, and this is try {tries + 1}"
 
     name, why = version.secret, cause_of_failure(marks[0].why)
-    if spent >= MOST_TRIES and has_fallback and not _is_locked_out(in_use):
+    if spent >= MAX_FAILED_GENERATIONS and has_fallback and not _is_locked_out(in_use):
         # The budget is spent and services have a credential, so an operator has time to act.
         problem = f"{tries} new credentials failed one after the other"
         if did_not_help:
@@ -428,7 +470,7 @@ def _after_failure(
     return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
 
 
-def _next_try(
+def _next_try_at(
     failed_at: float,
     tries: int,
     in_use: Sequence[Generation],
@@ -441,8 +483,8 @@ def _next_try(
     Each try restarts healthy services too, so there is a budget (I11). The earliest time counts.
     """
     times: list[float] = []
-    last_tries = _tries_before_expiry(in_use, timeout)
-    if tries < MOST_TRIES:
+    last_tries = _retry_times_before_expiry(in_use, timeout)
+    if tries < MAX_FAILED_GENERATIONS:
         times.append(failed_at + timeout * tries)  # a pause of one timeout, then of two
         times.extend(last_tries)
     else:
@@ -451,18 +493,18 @@ def _next_try(
         times.append(failed_at + timeout)  # services have nothing to roll back to
     if _is_locked_out(in_use):
         # All secrets try at the same moments: a service that lost two needs both in one update.
-        period = min(timeout, losses.LONGEST_PAUSE)
+        period = min(timeout, losses.MAX_REPLACEMENT_PAUSE)
         times.append(failed_at + period - failed_at % period)
     return min(times, default=inf)
 
 
-def _tries_before_expiry(in_use: Iterable[Generation], timeout: float) -> Iterator[float]:
+def _retry_times_before_expiry(in_use: Iterable[Generation], timeout: float) -> Iterator[float]:
     for generation in in_use:
-        forced_at = forced_from(generation, timeout)
+        forced_at = forced_rotation_time(generation, timeout)
         expiry = generation.hard_end
         if not generation.live or forced_at is None or expiry is None:
             continue
-        for share_left in LAST_TRIES:
+        for share_left in RETRY_SHARES_BEFORE_EXPIRY:
             yield expiry - (expiry - forced_at) * share_left
 
 
@@ -471,18 +513,20 @@ def _has_fallback(newest: Generation, live: Iterable[Generation]) -> bool:
     return any(other is not newest and not is_suspect(other.mirror) for other in live)
 
 
-def _in_use_by_servers(generations: Iterable[Generation], swarm: SwarmView) -> list[Generation]:
+def _in_use_except_by_held_jobs(
+    generations: Iterable[Generation], swarm: SwarmView
+) -> list[Generation]:
     """Return the generations in specs, apart from held jobs: a new one would not reach them."""
     in_use = []
     for generation in generations:
         services = swarm.services_by_secret.get(generation.mirror.id, ())
-        if any(not service.stays_held for service in services):
+        if any(not service.is_job_never_updated for service in services):
             in_use.append(generation)
     return in_use
 
 
 def _is_locked_out(in_use: Iterable[Generation]) -> bool:
-    return any(generation.over for generation in in_use)
+    return any(generation.is_retired_or_lost for generation in in_use)
 
 
 # --- Lost generations -----------------------------------------------------------------------------
@@ -493,38 +537,40 @@ def _lost_generation(
 ) -> Generation | None:
     """Return the generation that services are left with although it is retired or gone."""
     newest = generations[0]
-    services_have_left = failed(newest.mirror) or rolled_back(newest.mirror)
-    if newest.over and not services_have_left:
+    services_have_left = has_generation_failed(newest.mirror) or is_rolled_back_by_operator(
+        newest.mirror
+    )
+    if newest.is_retired_or_lost and not services_have_left:
         return newest  # an older one may be valid, but services never return to it
     if any(not generation.mirror.quarantined for generation in live):
         return None  # services have a valid one to move to
     # As after an operator's rollback: the newest is valid but quarantined, and the older vanished.
-    return next((g for g in generations if g.stage == Stage.VANISHED), None)
+    return next((g for g in generations if g.stage == GenerationStage.VANISHED), None)
 
 
-def _after_loss(
+def _replace_unusable_credential(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the replacement of a generation that services cannot use any more."""
     why = "services cannot use the former credential"
     if request_reason:
         return Reason.ROTATION_ASKED, why
-    if context.swarm.gone_services(newest):
+    if context.swarm.removed_service_ids(newest):
         # A failure is forgotten with its service, which a manager that lags may only fail to list.
         message = f"a service that had {newest.docker_name} is gone; the bridge looks once more"
         return Hold(secret=newest.secret, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
     return Reason.NEW_GENERATION, why
 
 
-def _after_vanishing(
-    target: Target, lost: Generation, newest: SecretVersion, context: Context
+def _replace_vanished_credential(
+    target: SecretTarget, lost: Generation, newest: SecretVersion, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Replace a vanished credential: after a pause if that keeps happening, and nobody asks."""
     why = why_vanished(lost)
     if target.secret.source.is_renewed_by_vault:
         return Reason.ROTATION_DUE, why  # Vault rotates a single static role by design
-    pause = losses.pause_after_loss(lost, newest, context)
-    if pause and not asked_in_vault(target, newest, context.vault):
+    pause = losses.hold_after_repeated_loss(lost, newest, context)
+    if pause and not pending_rotate_on_request(target, newest, context.vault):
         return pause
     return Reason.LEASE_VANISHED, why
 
@@ -533,16 +579,20 @@ def _after_vanishing(
 
 
 def _with_new_generation(
-    target: Target, generations: Sequence[Generation], reason: Reason, why: str, context: Context
-) -> Target:
+    target: SecretTarget,
+    generations: Sequence[Generation],
+    reason: Reason,
+    why: str,
+    context: Context,
+) -> SecretTarget:
     """Return the target with a new generation, unless its static role cannot be rotated now."""
-    create = mint(target, generations, reason, why, context)
+    create = issue_action(target, generations, reason, why, context)
     if not create.rotate:
         return replace(target, create=create)  # it invalidates no existing password
     role_hold = _role_in_use_hold(create, generations, context.swarm)
     if role_hold:
         return replace(target, hold=role_hold)
-    usable = usable_of(generations)
+    usable = usable_generations(generations)
     if not usable:
         return replace(target, create=create)  # services have no valid password to protect
 
@@ -551,7 +601,7 @@ def _with_new_generation(
         message = f"a new credential waits for the rollback from {current.mirror.docker_name}"
         hold = Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
         return replace(target, hold=hold, failing=current.mirror)
-    standby = standby_of(current, context)
+    standby = idle_role_rotation_of(current, context)
     if standby and standby.imminent:
         # Vault would replace the new password before services could leave it again.
         message = (
@@ -569,14 +619,14 @@ def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> boo
     The good password then stays valid (I4), and the failing role becomes free for the rotation.
     """
     newest, former = usable[0].mirror, usable[1:]
-    if newest.may_be_followed:
+    if newest.is_rollout_complete:
         return False  # a failure on it counts against the service
     services = context.swarm.services_by_secret.get(newest.id, ())
-    if any(service.stays_held for service in services):
+    if any(service.is_job_never_updated for service in services):
         return False  # a job would keep the failing role, so no role would become free
-    if not any(g.mirror.may_be_followed and lasts(g, context) for g in former):
+    if not any(g.mirror.is_rollout_complete and lasts_until_next_try(g, context) for g in former):
         return False  # no good password lasts until services could leave it again
-    return is_stuck(newest, [g.mirror for g in former], context.swarm, context.now)
+    return is_stalled_by_crashes(newest, [g.mirror for g in former], context.swarm, context.now)
 
 
 def _role_in_use_hold(
@@ -592,9 +642,11 @@ def _role_in_use_hold(
         return None
     name = create.secret
     message = f"a new credential needs the role {create.role} ({why_needed})"
-    if not _is_split(live, swarm):
+    if not _are_services_split_by_role(live, swarm):
         return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
-    command: Literal["resume", "retry"] = "resume" if rolled_back(live[0]) else "retry"
+    command: Literal["resume", "retry"] = (
+        "resume" if is_rolled_back_by_operator(live[0]) else "retry"
+    )
     older = live[-1].identity.version  # without `--to`, a generation that failed is skipped
     steps = (
         Step("move all services to the newer credential", Command(command)),
@@ -603,7 +655,7 @@ def _role_in_use_hold(
     return Hold(secret=name, reason=Reason.RETIRING, message=message, steps=steps)
 
 
-def _is_split(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+def _are_services_split_by_role(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
     """Return whether services use both roles, and a quarantine keeps them from joining."""
     all_in_use = all(version.id in swarm.services_by_secret for version in live)
     quarantined_for_some = any(version.quarantined_for - {""} for version in live)
@@ -614,15 +666,20 @@ def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView)
     """Return why the password of these versions must stay valid (I4); None if it need not."""
     ids = {version.id for version in versions}
     if ids & swarm.used_ids:
-        return needed_by(versions, swarm) or "it may still be in use"
+        return why_still_needed(versions, swarm) or "it may still be in use"
     why = "it is the rollback target of an open rollout"
-    if ids & swarm.before_ids:
+    if ids & swarm.baseline_ids:
         return why
-    unfailed_ids = {version.id for version in versions if not failed(version)}
+    unfailed_ids = {version.id for version in versions if not has_generation_failed(version)}
     for service in swarm.services:
-        if service.update in MOVING and ids & service.returns_to:
+        if service.update in UPDATE_IN_PROGRESS and ids & service.rollback_secret_ids:
             return why
         # A paused update stays paused. If it kept a failed generation, no role would become free.
-        if service.update in PAUSED and unfailed_ids & service.returns_to:
+        if service.update in PAUSED and unfailed_ids & service.rollback_secret_ids:
             return why
     return None
+
+
+# Former names, which are released.
+with_mint = with_issue_or_hold
+with_company = with_rotations_batched

@@ -17,54 +17,65 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Generation, Need, Stage, tending
-from bridge.decide.credentials.usable import failed, is_suspect, rolled_back
-from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.versions.target import Target
+from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep, lease_action
+from bridge.decide.credentials.usable import (
+    has_generation_failed,
+    is_rolled_back_by_operator,
+    is_suspect,
+)
+from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import Annotate, Chain, Tend, TendGeneration, action_key
+from bridge.model.cycle.actions import Annotate, Chain, CredentialStep, TendGeneration, action_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import END_FIRST
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.leased import REVOKE_BEFORE_ROLLOUT
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import Life
-from bridge.model.versions.labels import ENDED, UNREVOCABLE
-from bridge.model.versions.source import Ending
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, UNREVOCABLE
+from bridge.model.versions.source import InvalidatedBy
 
-SLACK = 2.0
+GRACE_TOLERANCE = 2.0
 """Seconds by which a lease may outlast its grace before it counts as not shortened."""
 
-SOON = 60.0
+MAX_WAIT_FOR_EXPIRY = 60.0
 """Seconds; a run that waits for all work to finish does not wait for a later expiry."""
 
-OVERDUE = 15.0
+REVOCATION_OVERDUE_AFTER = 15.0
 """Seconds after a lease's expiry that Vault may take to revoke it."""
 
-TRIED_AGAIN = 120.0
+VAULT_RETRY_PERIOD = 120.0
 """Seconds after a lease's expiry in which Vault retries a failed revocation twice."""
 
-MOST_SPARE = 2
+MAX_UNUSED_CREDENTIALS = 2
 """Credentials of a secret that are kept valid while nothing uses them (I14)."""
 
-GOES_ON = "a newer version has the same credential"
+SHARED_CREDENTIAL_MESSAGE = "a newer version has the same credential"
 
-_RETIRABLE_STAGES = frozenset((Stage.ALIVE, Stage.VANISHED, Stage.FOREIGN, Stage.UNKNOWN))
-_REMOVAL_FOLLOWS = "its Docker secret is removed"
-_END_REASONS = {
-    Ending.LEASE: "its lease and its custody token are gone",
-    Ending.ROTATION: "its static role was rotated",
-    Ending.EXPIRY: "its certificate is revoked or has expired",
+_RETIRABLE_STAGES = frozenset(
+    (
+        GenerationStage.ALIVE,
+        GenerationStage.VANISHED,
+        GenerationStage.FOREIGN,
+        GenerationStage.UNKNOWN,
+    )
+)
+_REMOVAL_FOLLOWS_MESSAGE = "its Docker secret is removed"
+_WHY_INVALID_MESSAGES = {
+    InvalidatedBy.LEASE: "its lease and its custody token are gone",
+    InvalidatedBy.ROTATION: "its static role was rotated",
+    InvalidatedBy.EXPIRY: "its certificate is revoked or has expired",
 }
 
 
 # --- Choosing the generations to retire -----------------------------------------------------------
 
 
-def may_end(
-    name: str, target: Target | None, generations: Iterable[Generation], context: Context
+def ids_safe_to_retire(
+    name: str, target: SecretTarget | None, generations: Iterable[Generation], context: Context
 ) -> frozenset[str]:
     """Return the ids of the generations that nothing uses and nothing can need again (I4).
 
@@ -75,16 +86,16 @@ def may_end(
     unused: list[SecretVersion] = []
     for generation in generations:
         version = generation.mirror
-        if generation.stage == Stage.ALIVE:
+        if generation.stage == GenerationStage.ALIVE:
             alive.append(version)
         if generation.stage in _RETIRABLE_STAGES and not _is_needed(version, target, context):
             unused.append(version)
     if target is None:
         # A secret that left the configuration keeps its credentials until `forget`.
-        if swarm.wish_to(Do.FORGET, name):
+        if swarm.pending_request(RequestCommand.FORGET, name):
             return frozenset(version.id for version in unused)
         return frozenset()
-    rollback = swarm.wish_to(Do.ROLLBACK, name)
+    rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     candidates = [v for v in unused if not _is_requested_rollback_target(v, target, rollback)]
     return _retirable_ids(candidates, alive, target, swarm)
 
@@ -93,47 +104,54 @@ def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether `forget`, `rotate --now` or `--revoke-first` covers a credential."""
     if version.leased and version.leased.at_once:
         return True
-    return swarm.wish_to(Do.FORGET, version.secret) is not None
+    return swarm.pending_request(RequestCommand.FORGET, version.secret) is not None
 
 
 def _retirable_ids(
     candidates: Sequence[SecretVersion],
     alive: Sequence[SecretVersion],
-    target: Target,
+    target: SecretTarget,
     swarm: SwarmView,
 ) -> frozenset[str]:
     obsolete = frozenset(v.id for v in candidates if _is_obsolete(v, alive, target, swarm))
     spare = [v for v in candidates if v in alive and v.id not in obsolete]
-    return obsolete | _surplus_ids(spare, alive, target)
+    return obsolete | _excess_unused_ids(spare, alive, target)
 
 
-def _surplus_ids(
-    spare: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: Target
+def _excess_unused_ids(
+    spare: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
 ) -> frozenset[str]:
-    """Return the ids of spares beyond ``MOST_SPARE``.
+    """Return the ids of spares beyond ``MAX_UNUSED_CREDENTIALS``.
 
     The target stays, and so does the newest good one, of whichever role (I4). A pipeline's
     credentials are not counted, since the bridge could not replace them.
     """
     if not target.secret.leased:
         return frozenset()
-    last_good = next((v for v in target.own if v.may_be_followed and v in alive), None)
+    last_good = next((v for v in target.all_versions if v.is_rollout_complete and v in alive), None)
     ranked = sorted(
         spare,
-        key=lambda v: (v != target.usable, v != last_good, rolled_back(v), not v.may_be_followed),
+        key=lambda v: (
+            v != target.newest_usable,
+            v != last_good,
+            is_rolled_back_by_operator(v),
+            not v.is_rollout_complete,
+        ),
     )
-    return frozenset(version.id for version in ranked[MOST_SPARE:])
+    return frozenset(version.id for version in ranked[MAX_UNUSED_CREDENTIALS:])
 
 
-def _is_needed(version: SecretVersion, target: Target | None, context: Context) -> bool:
+def _is_needed(version: SecretVersion, target: SecretTarget | None, context: Context) -> bool:
     """Return whether a generation is in use, or is the rollback target of a rollout."""
     swarm = context.swarm
-    is_rollback_target = version.id in swarm.back_ids
-    return is_rollback_target or swarm.is_used(version.id, absent_users(version, target, context))
+    is_rollback_target = version.id in swarm.rollback_target_ids
+    return is_rollback_target or swarm.is_used(
+        version.id, ignorable_lost_task_ids(version, target, context)
+    )
 
 
 def _is_requested_rollback_target(
-    version: SecretVersion, target: Target, rollback: OperatorRequest | None
+    version: SecretVersion, target: SecretTarget, rollback: OperatorRequest | None
 ) -> bool:
     """Return whether a pending ``rollback`` request names this generation."""
     if rollback is None:
@@ -142,7 +160,7 @@ def _is_requested_rollback_target(
 
 
 def _is_obsolete(
-    version: SecretVersion, alive: Iterable[SecretVersion], target: Target, swarm: SwarmView
+    version: SecretVersion, alive: Iterable[SecretVersion], target: SecretTarget, swarm: SwarmView
 ) -> bool:
     """Return whether an unused generation can never be needed again."""
     # An operator wants it revoked at once, so it does not wait for a successor to become good.
@@ -156,23 +174,28 @@ def _is_obsolete(
     newer = [v for v in alive if version.order < v.order and v in target.mirrors]
     # A newer one is good and no operator rolled it back. Or all services of the newer one are
     # scaled to 0: they need no former one, and may stay so for ever.
-    if any(_is_settled(other, target, swarm) and not rolled_back(other) for other in newer):
+    if any(
+        _is_good_or_cannot_be_tried(other, target, swarm) and not is_rolled_back_by_operator(other)
+        for other in newer
+    ):
         return True
     # An operator may ask to retry a version of a KV path.
     if not target.secret.leased:
         return False
     # Once no service has a failed generation, its successor is tried instead (I11).
-    if failed(version):
+    if has_generation_failed(version):
         return True
     return bool(newer) and not _is_rollback_target(version, newer)
 
 
-def _is_obsolete_of_former_source(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
-    if target.secret.leased and version.quarantined and not version.may_be_followed:
+def _is_obsolete_of_former_source(
+    version: SecretVersion, target: SecretTarget, swarm: SwarmView
+) -> bool:
+    if target.secret.leased and version.quarantined and not version.is_rollout_complete:
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
     # It stays until the configured source has a good version that is still valid; after a return to
     # an earlier role, that one may have ended.
-    return _is_replaced(target, swarm)
+    return _has_valid_replacement(target, swarm)
 
 
 def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
@@ -181,41 +204,47 @@ def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) 
     Not to one that was never used, nor to a suspect: only the newest generation gets a second try.
     Of those that an operator rolled back before they were good, ``resume`` leads to the newest.
     """
-    if version.may_be_followed:
+    if version.is_rollout_complete:
         return True
-    if rolled_back(version) and any(rolled_back(other) for other in newer):
+    if is_rolled_back_by_operator(version) and any(
+        is_rolled_back_by_operator(other) for other in newer
+    ):
         return False
-    return (version.begun or version.quarantined) and not is_suspect(version)
+    return (version.has_any_rollout or version.quarantined) and not is_suspect(version)
 
 
-def _is_settled(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
+def _is_good_or_cannot_be_tried(
+    version: SecretVersion, target: SecretTarget, swarm: SwarmView
+) -> bool:
     """Return whether a generation is good, or no service can try it."""
-    if version.may_be_followed:
+    if version.is_rollout_complete:
         return True
-    return swarm.is_at_rest(version.id) and not _awaits_first_version(target, swarm)
+    return swarm.is_used_only_at_zero_tasks(version.id) and not _awaits_first_version(target, swarm)
 
 
-def _awaits_first_version(target: Target, swarm: SwarmView) -> bool:
+def _awaits_first_version(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether a service with tasks has no version of the secret yet, and will get one."""
-    own = {version.id for version in target.own}
+    own = {version.id for version in target.all_versions}
     for mapping in target.secret.services:
         service = swarm.service_by_name.get(mapping.service)
-        if service is None or service.stays_held:
+        if service is None or service.is_job_never_updated:
             continue
         if service.desired_tasks and own.isdisjoint(service.secret_ids):
             return True
     return False
 
 
-def _is_replaced(target: Target, swarm: SwarmView) -> bool:
+def _has_valid_replacement(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether the newest version of the configured source is good and still valid."""
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest.id in target.ended or newest.id in target.unproven:
         return False
-    return _is_settled(newest, target, swarm)
+    return _is_good_or_cannot_be_tried(newest, target, swarm)
 
 
-def absent_users(version: SecretVersion, target: Target | None, context: Context) -> frozenset[str]:
+def ignorable_lost_task_ids(
+    version: SecretVersion, target: SecretTarget | None, context: Context
+) -> frozenset[str]:
     """Return the ids of tasks on lost nodes that no longer keep a generation valid.
 
     ``overlap_max`` must have passed since a newer generation became good, and since the task's node
@@ -224,23 +253,25 @@ def absent_users(version: SecretVersion, target: Target | None, context: Context
     newer = [
         v
         for v in (target.mirrors if target else ())
-        if version.order < v.order and v.may_be_followed
+        if version.order < v.order and v.is_rollout_complete
     ]
     memory, now = context.memory, context.now
-    baked = (memory.since(v.id, moment(v.good, float("inf")), now) for v in newer)
-    good_since, overlap_max = min(baked, default=None), rules_of(target).overlap_max
+    baked = (memory.event_time(v.id, parse_seconds(v.good, float("inf")), now) for v in newer)
+    good_since, overlap_max = min(baked, default=None), lease_rules_of(target).overlap_max
     if good_since is None or now < good_since + overlap_max:
         return frozenset()
     lost = context.swarm.lost_tasks
-    return frozenset(task for task in lost if memory.met_at(task, now) + overlap_max <= now)
+    return frozenset(
+        task for task in lost if memory.first_observed_at(task, now) + overlap_max <= now
+    )
 
 
-def rules_of(target: Target | None) -> LeaseRules:
+def lease_rules_of(target: SecretTarget | None) -> LeaseRules:
     """Return the rules for a secret's leases; the defaults where it is no longer configured."""
     return target.secret.lease if target else LeaseRules()
 
 
-def revokes(version: SecretVersion, target: Target | None) -> bool:
+def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) -> bool:
     """Return whether the bridge revokes a credential, by the current configuration.
 
     If the secret is gone or has another kind of source by now, the stored source decides.
@@ -253,58 +284,66 @@ def revokes(version: SecretVersion, target: Target | None) -> bool:
 # --- Revocation -----------------------------------------------------------------------------------
 
 
-def retire(
+def plan_retirement(
     generation: Generation, absent: frozenset[str], rules: LeaseRules, context: Context
-) -> Need:
+) -> NextStep:
     """Mark a generation as never to be renewed again, and shorten or revoke its lease."""
     version = generation.mirror
-    if context.swarm.is_shared(version.id):
-        return _end_shared(version, context.now)
-    why = "it failed, and nothing uses it any more" if failed(version) else _UNUSED
-    mark = tending(version, Tend.RETIRE, Reason.RETIRING, why, at=context.now, absent=absent)
+    if context.swarm.is_credential_shared(version.id):
+        return _retire_without_revoking(version, context.now)
+    why = (
+        "it failed, and nothing uses it any more"
+        if has_generation_failed(version)
+        else _UNUSED_MESSAGE
+    )
+    mark = lease_action(
+        version, CredentialStep.RETIRE, Reason.RETIRING, why, at=context.now, absent=absent
+    )
     chain: Chain = (mark,)
     if version.identity.source.has_lease and generation.lease and generation.lease.renewable:
-        chain = (mark, _shorten_or_revoke(version, _grace(version, rules), why, absent))
-    return Need("it is being revoked", decision=Decision(chains=(chain,), ending=True))
+        chain = (mark, _shorten_or_revoke(version, _grace_seconds(version, rules), why, absent))
+    return NextStep("it is being revoked", decision=Decision(chains=(chain,), ending=True))
 
 
-_UNUSED = "nothing uses it any more"
+_UNUSED_MESSAGE = "nothing uses it any more"
 
 
-def _end_shared(version: SecretVersion, now: float) -> Need:
+def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
     """Mark a generation as ended without a revocation: another one shares its credential."""
-    mark_ended: Chain = (ended(version, now, GOES_ON),)
-    return Need(GOES_ON, decision=Decision(chains=(mark_ended,), ending=True))
+    chain: Chain = (mark_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
+    return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), ending=True))
 
 
-def _grace(version: SecretVersion, rules: LeaseRules) -> float:
+def _grace_seconds(version: SecretVersion, rules: LeaseRules) -> float:
     if version.leased and version.leased.at_once:
         return 0.0  # an operator wants it revoked at once
     if version.leased and version.leased.dead:
         return 0.0
-    if failed(version):
+    if has_generation_failed(version):
         return 0.0
     return rules.grace
 
 
-def _grace_ends(version: SecretVersion, rules: LeaseRules, context: Context) -> float:
+def _grace_deadline(version: SecretVersion, rules: LeaseRules, context: Context) -> float:
     """Return when a generation's grace runs out, counted from its ``retiring`` mark."""
-    marked = moment(version.leased.retiring if version.leased else "", float("inf"))
-    return context.memory.since(version.id, marked, context.now) + _grace(version, rules)
+    marked = parse_seconds(version.leased.retiring if version.leased else "", float("inf"))
+    return context.memory.event_time(version.id, marked, context.now) + _grace_seconds(
+        version, rules
+    )
 
 
 def _shorten_or_revoke(
     version: SecretVersion, grace: float, why: str, absent: frozenset[str]
 ) -> TendGeneration:
     at_once = version.leased.at_once if version.leased else ""
-    step = Tend.SHORTEN if grace else Tend.REVOKE
-    even_used = at_once == END_FIRST
-    return tending(
+    step = CredentialStep.SHORTEN if grace else CredentialStep.REVOKE
+    even_used = at_once == REVOKE_BEFORE_ROLLOUT
+    return lease_action(
         version, step, Reason.RETIRING, why, grace=grace, absent=absent, even_used=even_used
     )
 
 
-def end_of(
+def step_for_retiring(
     generation: Generation,
     absent: frozenset[str],
     rules: LeaseRules,
@@ -312,7 +351,7 @@ def end_of(
     *,
     frozen: bool,
     revoke: bool = True,
-) -> Need:
+) -> NextStep:
     """Return the next step of a generation that is marked ``retiring``.
 
     Args:
@@ -320,19 +359,19 @@ def end_of(
     """
     version, lease = generation.mirror, generation.lease
     if generation.unknown:
-        return Need("it is looked up again")
+        return NextStep("it is looked up again")
     if lease is None:
-        return clear_up(generation, context.now, ends=not frozen)
-    if why := _why_left_valid(version, revoke=revoke):
-        return Need("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
+        return clean_up_after_lease(generation, context.now, ends=not frozen)
+    if why := _why_not_revoked(version, revoke=revoke):
+        return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not version.identity.source.has_lease:
-        return _after_grace(version, absent, rules, context, frozen=frozen)
-    if _is_stuck(lease, context.now):
-        return _report_stuck(version, lease, context.now)
-    return _end_lease(version, lease, absent, rules, context, frozen=frozen)
+        return _revoke_or_rotate_after_grace(version, absent, rules, context, frozen=frozen)
+    if _is_revocation_stuck(lease, context.now):
+        return _report_stuck_revocation(version, lease, context.now)
+    return _step_for_retiring_lease(version, lease, absent, rules, context, frozen=frozen)
 
 
-def _end_lease(
+def _step_for_retiring_lease(
     version: SecretVersion,
     lease: Life,
     absent: frozenset[str],
@@ -340,97 +379,111 @@ def _end_lease(
     context: Context,
     *,
     frozen: bool,
-) -> Need:
+) -> NextStep:
     """Shorten or revoke a retiring lease that would otherwise outlast its grace."""
     now = context.now
-    grace_ends = _grace_ends(version, rules, context)
+    grace_deadline = _grace_deadline(version, rules, context)
     # A bridge that is cut off from the swarm does not see the mark, and may undo each shortening.
-    is_kept_alive = lease.renewed and lease.ends - lease.granted > grace_ends
-    can_shorten = lease.renewable and not _shortening_has_failed(version, grace_ends, context)
+    is_kept_alive = lease.renewed and lease.ends - lease.granted > grace_deadline
+    can_shorten = lease.renewable and not _shortening_has_failed(version, grace_deadline, context)
     if can_shorten and not is_kept_alive:
-        grace = _grace(version, rules)
+        grace = _grace_seconds(version, rules)
         deadline = now + grace
-    elif now < grace_ends < lease.ends:
+    elif now < grace_deadline < lease.ends:
         # Vault cannot shorten it, so the bridge waits out the grace and then revokes it.
-        waiting = Decision(wake=(grace_ends,), ending=grace_ends <= now + SOON)
-        return Need("its lease is revoked", grace_ends, decision=waiting)
+        waiting = Decision(
+            wake=(grace_deadline,), ending=grace_deadline <= now + MAX_WAIT_FOR_EXPIRY
+        )
+        return NextStep("its lease is revoked", grace_deadline, decision=waiting)
     else:
         grace = 0.0
-        deadline = max(grace_ends, now)
+        deadline = max(grace_deadline, now)
     action = None
-    if lease.ends > deadline + SLACK and not frozen:
+    if lease.ends > deadline + GRACE_TOLERANCE and not frozen:
         why = _why_revoked_first(version, context.swarm) or "it is marked for revocation"
         action = _shorten_or_revoke(version, grace, why, absent)
-    wake = (lease.ends + 0.5, grace_ends) if action else (lease.ends + 0.5,)
-    decision = Decision(chains=one_by_one(action), wake=wake, ending=lease.ends <= now + SOON)
-    return Need("its credential expires", lease.ends, decision=decision)
+    wake = (lease.ends + 0.5, grace_deadline) if action else (lease.ends + 0.5,)
+    decision = Decision(
+        chains=independent_chains(action), wake=wake, ending=lease.ends <= now + MAX_WAIT_FOR_EXPIRY
+    )
+    return NextStep("its credential expires", lease.ends, decision=decision)
 
 
-def _shortening_has_failed(version: SecretVersion, grace_ends: float, context: Context) -> bool:
+def _shortening_has_failed(version: SecretVersion, grace_deadline: float, context: Context) -> bool:
     """Return whether Vault refuses to shorten a lease, or has failed to until its grace ran out.
 
     Shortening is a renewal, which needs the role and the user. A revocation needs neither.
     """
-    shorten = tending(version, Tend.SHORTEN, Reason.RETIRING, _UNUSED)
+    shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
     failure = context.memory.backoffs.get(action_key(shorten))
     if failure is None:
         return False
-    return failure.reason == Reason.VAULT_REFUSED or grace_ends <= context.now
+    return failure.reason == Reason.VAULT_REFUSED or grace_deadline <= context.now
 
 
-def _why_left_valid(version: SecretVersion, *, revoke: bool) -> str | None:
+def _why_not_revoked(version: SecretVersion, *, revoke: bool) -> str | None:
     if version.leased and version.leased.unrevocable:
         return "Vault has not stored it, and cannot revoke it"
     return None if revoke else "nothing uses it, and `revoke` is not set"
 
 
-def _after_grace(
+def _revoke_or_rotate_after_grace(
     version: SecretVersion,
     absent: frozenset[str],
     rules: LeaseRules,
     context: Context,
     *,
     frozen: bool,
-) -> Need:
+) -> NextStep:
     """Revoke a certificate or rotate a static role, once the grace has run out."""
     leased, now = version.leased, context.now
     assert leased  # noqa: S101 - it is marked as retiring
-    if leased.at_once != END_FIRST and context.swarm.is_shared(version.id):
-        return _end_shared(version, now)  # a renamed secret has taken it over since
-    grace_ends = _grace_ends(version, rules, context)
-    revoke_first = leased.at_once == END_FIRST
-    step, following, why = Tend.REVOKE_CERTIFICATE, "its certificate is revoked", _UNUSED
-    if version.identity.source.ending == Ending.ROTATION:
-        step, following = Tend.ROTATE, f"the static role {leased.role} is rotated"
+    if leased.at_once != REVOKE_BEFORE_ROLLOUT and context.swarm.is_credential_shared(version.id):
+        return _retire_without_revoking(version, now)  # a renamed secret has taken it over since
+    grace_deadline = _grace_deadline(version, rules, context)
+    revoke_first = leased.at_once == REVOKE_BEFORE_ROLLOUT
+    step, following, why = (
+        CredentialStep.REVOKE_CERTIFICATE,
+        "its certificate is revoked",
+        _UNUSED_MESSAGE,
+    )
+    if version.identity.source.ending == InvalidatedBy.ROTATION:
+        step, following = CredentialStep.ROTATE, f"the static role {leased.role} is rotated"
         why = "nothing uses its password any more"
     why = _why_revoked_first(version, context.swarm) or why
-    revocation = tending(version, step, Reason.RETIRING, why, absent=absent, even_used=revoke_first)
+    revocation = lease_action(
+        version, step, Reason.RETIRING, why, absent=absent, even_used=revoke_first
+    )
     failure = context.memory.backoffs.get(action_key(revocation))
     if failure and failure.reason == Reason.REVOCATION_FAILED:
         put = {UNREVOCABLE: timestamp(now)}
-        note = Annotate.on(version, reason=failure.reason, why=failure.message, put=put)
-        return Need("it expires", decision=Decision(chains=one_by_one(note), ending=True))
-    due = now >= grace_ends and not frozen
+        note = Annotate.for_version(version, reason=failure.reason, why=failure.message, put=put)
+        return NextStep(
+            "it expires", decision=Decision(chains=independent_chains(note), ending=True)
+        )
+    due = now >= grace_deadline and not frozen
     ending = failure is None or failure.passes  # else it is held until somebody acts
     decision = Decision(
-        chains=one_by_one(revocation if due else None), wake=(grace_ends,), ending=ending
+        chains=independent_chains(revocation if due else None),
+        wake=(grace_deadline,),
+        ending=ending,
     )
-    return Need(following, max(grace_ends, now), decision=decision)
+    return NextStep(following, max(grace_deadline, now), decision=decision)
 
 
 def _why_revoked_first(version: SecretVersion, swarm: SwarmView) -> str:
     """Return why a credential is revoked although services may use it; empty if it is not."""
-    if version.leased is None or version.leased.at_once != END_FIRST:
+    if version.leased is None or version.leased.at_once != REVOKE_BEFORE_ROLLOUT:
         return ""
-    used = version.id in swarm.used_ids and not swarm.blind
+    used = version.id in swarm.used_ids and not swarm.has_unparsed_objects
     return "an operator wants it revoked at once" + (", and services still use it" if used else "")
 
 
-def _is_stuck(lease: Life, now: float) -> bool:
-    return bool(lease.failed) or lease.ends + OVERDUE < now
+def _is_revocation_stuck(lease: Life, now: float) -> bool:
+    return bool(lease.failed) or lease.ends + REVOCATION_OVERDUE_AFTER < now
 
 
-def _report_stuck(version: SecretVersion, lease: Life, now: float) -> Need:
+def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
     """Report a lease that Vault fails to revoke; retrying is left to Vault.
 
     1. One try has failed, for example because the database timed out. Vault waits 14 to 30 s before
@@ -454,31 +507,44 @@ def _report_stuck(version: SecretVersion, lease: Life, now: float) -> Need:
         message=message,
         version_id=version.id,
     )
-    vault_retries = not lease.failed and now < lease.ends + TRIED_AGAIN
-    return Need(following, decision=Decision(holds=(hold,), ending=vault_retries))
+    vault_retries = not lease.failed and now < lease.ends + VAULT_RETRY_PERIOD
+    return NextStep(following, decision=Decision(holds=(hold,), ending=vault_retries))
 
 
-def clear_up(generation: Generation, now: float, *, ends: bool) -> Need:
+def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> NextStep:
     """Revoke the custody token of a lease that is gone, then mark the generation as ended."""
     version = generation.mirror
-    if generation.lease and _is_stuck(generation.lease, now):
-        return _report_stuck(version, generation.lease, now)
+    if generation.lease and _is_revocation_stuck(generation.lease, now):
+        return _report_stuck_revocation(version, generation.lease, now)
     if not ends:
-        return Need("it is gone in Vault; services leave it")
+        return NextStep("it is gone in Vault; services leave it")
     foreign = generation.custody is not None and generation.custody.foreign
     action: TendGeneration | Annotate | None = None
     if generation.lease_gone and generation.custody and not foreign:
-        action = tending(version, Tend.RELEASE, Reason.RETIRING, "its lease is gone")
+        action = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "its lease is gone")
     elif generation.lease_gone and (generation.custody_gone or foreign):
-        action = ended(version, now, _END_REASONS[version.identity.source.ending])
-    return Need(_REMOVAL_FOLLOWS, decision=Decision(chains=one_by_one(action), ending=True))
+        action = mark_ended(version, now, _WHY_INVALID_MESSAGES[version.identity.source.ending])
+    return NextStep(
+        _REMOVAL_FOLLOWS_MESSAGE, decision=Decision(chains=independent_chains(action), ending=True)
+    )
 
 
-def ended(version: SecretVersion, now: float, why: str) -> Annotate:
+def mark_ended(version: SecretVersion, now: float, why: str) -> Annotate:
     """Return the action that marks a generation as ended, so that it can be pruned."""
-    return Annotate.on(
+    return Annotate.for_version(
         version,
         reason=Reason.CREDENTIAL_ENDED,
         why=why,
-        put={ENDED: timestamp(now)},
+        put={EXPIRED_OR_REVOKED: timestamp(now)},
     )
+
+
+# Former names, which are released.
+may_end = ids_safe_to_retire
+absent_users = ignorable_lost_task_ids
+rules_of = lease_rules_of
+revokes = is_revoked_by_bridge
+retire = plan_retirement
+end_of = step_for_retiring
+clear_up = clean_up_after_lease
+ended = mark_ended

@@ -12,7 +12,7 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.view import grouped
 
 
-def split_credentials(desired: Desired) -> Iterator[Hold]:
+def split_credential_holds(desired: Desired) -> Iterator[Hold]:
     """Yield a hold for each split secret. It only reports: a wrong guess must stop no renewal."""
     leased = (secret for secret in desired.secrets if secret.leased)
     for secrets in grouped((str(secret.source), secret) for secret in leased).values():
@@ -33,8 +33,8 @@ def _splits_of_source(secrets: Sequence[DesiredSecret]) -> Iterator[Hold]:
             meets = any(mapping.service in served for mapping in secret.services)
             if meets or own.isdisjoint(other):
                 message = (
-                    f"{secret.name} takes {_listed(own - other)} and {others[0].name} takes"
-                    f" {_listed(other - own)}, but each secret gets its own credential from"
+                    f"{secret.name} takes {_quoted_list(own - other)} and {others[0].name} takes"
+                    f" {_quoted_list(other - own)}, but each secret gets its own credential from"
                     f" {secret.source}: make them the `files` of one secret"
                 )
                 hold = Hold(secret=secret.name, reason=Reason.CREDENTIAL_SPLIT, message=message)
@@ -48,5 +48,9 @@ def _paired_fields_used(secret: DesiredSecret) -> frozenset[str] | None:
     return used if used is None or paired is None else used & paired
 
 
-def _listed(fields: frozenset[str]) -> str:
+def _quoted_list(fields: frozenset[str]) -> str:
     return ", ".join(f"`{name}`" for name in sorted(fields))
+
+
+# Former names, which are released.
+split_credentials = split_credential_holds

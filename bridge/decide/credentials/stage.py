@@ -19,14 +19,14 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.remembered import remembered_expiry
-from bridge.decide.decision import NOTHING, Decision
+from bridge.decide.credentials.remembered_expiry import remembered_expiry
+from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.former_paths import retired_names
-from bridge.model.cycle.actions import Tend, TendGeneration, action_key, mint_key
+from bridge.model.cycle.actions import CredentialStep, TendGeneration, action_key, issue_backoff_key
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import instant, moment, timestamp
+from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import (
     CredentialState,
     Document,
@@ -35,13 +35,13 @@ from bridge.model.versions.documents import (
     Unknown,
     Unreadable,
 )
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 
-CAPPED = 0.9
+CAPPED_TTL_SHARE = 0.9
 """Share of the usual TTL; a renewal that grants less has reached the lease's maximum TTL."""
 
 
-class Stage(StrEnum):
+class GenerationStage(StrEnum):
     """The life cycle stage of a generation."""
 
     PROVISIONAL = "provisional"  # its custody token is not permanent yet
@@ -69,11 +69,12 @@ class Generation:
         ready_at: The time from which its credential works; None once that has passed.
         outdated, final, rejected, revoked_issuer: As in ``CredentialState``.
         dead: The evidence that its credential no longer works, although Vault may still have it.
-        doubted_at: Since when its role fails to issue, if no renewal has succeeded after that.
+        renewals_in_doubt_since: Since when its role fails to issue, if no renewal has succeeded
+            after that.
     """
 
     mirror: SecretVersion
-    stage: Stage
+    stage: GenerationStage
     lease: Life | None = None
     custody: Life | None = None
     lease_gone: bool = False
@@ -88,38 +89,45 @@ class Generation:
     rejected: str = ""
     revoked_issuer: str = ""
     dead: str = ""
-    doubted_at: float | None = None
+    renewals_in_doubt_since: float | None = None
 
     @property
     def live(self) -> bool:
         """Whether its credential is known to be valid, and is not being retired."""
-        return self.stage in (Stage.PROVISIONAL, Stage.ALIVE)
+        return self.stage in (GenerationStage.PROVISIONAL, GenerationStage.ALIVE)
 
     @property
-    def over(self) -> bool:
+    def is_retired_or_lost(self) -> bool:
         """Whether it is retired, gone or foreign, so that no further service may get it."""
-        return self.stage in (Stage.RETIRING, Stage.VANISHED, Stage.FOREIGN, Stage.ENDED)
+        return self.stage in (
+            GenerationStage.RETIRING,
+            GenerationStage.VANISHED,
+            GenerationStage.FOREIGN,
+            GenerationStage.ENDED,
+        )
+
+    over = is_retired_or_lost  # released name
 
     @property
-    def is_barred(self) -> bool:
+    def is_withheld(self) -> bool:
         """Whether no further service may get it: it is over, or clients reject it."""
-        return self.over or bool(self.rejected)
+        return self.is_retired_or_lost or bool(self.rejected)
 
-    def promised_expiry(self, expected: float | None) -> float | None:
+    def expiry_to_report(self, expected: float | None) -> float | None:
         """Return the expiry to report: while renewals are in doubt, none beyond the granted TTL."""
-        if self.doubted_at is None or self.lease is None:
+        if self.renewals_in_doubt_since is None or self.lease is None:
             return expected
         return self.lease.ends if expected is None else min(self.lease.ends, expected)
 
 
 def generation_of(version: SecretVersion, context: Context) -> Generation:
     """Return a version as a generation, with its stage."""
-    generation = _by_vault(version, context)
-    if generation.over:
+    generation = _generation_by_lookups(version, context)
+    if generation.is_retired_or_lost:
         return generation
     # Vault goes on calling a credential valid whose user is lost, or whose issuer is revoked.
     if evidence := _why_dead(generation, context):
-        return replace(generation, stage=Stage.VANISHED, dead=evidence)
+        return replace(generation, stage=GenerationStage.VANISHED, dead=evidence)
     return generation
 
 
@@ -130,7 +138,7 @@ def _why_dead(generation: Generation, context: Context) -> str | None:
         return version.leased.dead
     if generation.revoked_issuer:
         return f"its issuer {generation.revoked_issuer} is revoked"
-    renewal = context.memory.backoffs.get(action_key(renew_lease(version)))
+    renewal = context.memory.backoffs.get(action_key(lease_renewal_action(version)))
     if renewal and renewal.reason == Reason.LEASE_VANISHED:
         return renewal.message
     return context.world.refused_logins.get(version.id)
@@ -144,33 +152,35 @@ def why_vanished(generation: Generation) -> str:
     return version.identity.source.vanished(version.docker_name, version.leased)
 
 
-def _by_vault(version: SecretVersion, context: Context) -> Generation:
+def _generation_by_lookups(version: SecretVersion, context: Context) -> Generation:
     """Return a generation with the stage that its labels and Vault's lookups give."""
     leased, view = version.leased, context.vault.generations.get(version.id)
     if leased is None or leased.ended:
-        return Generation(mirror=version, stage=Stage.ENDED)
+        return Generation(mirror=version, stage=GenerationStage.ENDED)
     if not version.identity.source.has_lease:
-        return _without_lease(version, leased, context)
-    generation = _observed(version, view)
+        return _generation_without_lease(version, leased, context)
+    generation = _observed_generation(version, view)
     # Retiring is final, whatever Vault answers.
     if leased.retiring:
-        return replace(generation, stage=Stage.RETIRING)
+        return replace(generation, stage=GenerationStage.RETIRING)
     if _is_foreign(generation):
-        return replace(generation, stage=Stage.FOREIGN)
+        return replace(generation, stage=GenerationStage.FOREIGN)
     # Without an answer from Vault, nothing is concluded. A missing lease needs none on its token.
     if view is None or (generation.unknown and not generation.lease_gone):
-        return replace(generation, stage=Stage.UNKNOWN)
+        return replace(generation, stage=GenerationStage.UNKNOWN)
     # One miss may come from a standby that lags; a later lookup must confirm it.
     if generation.lease_gone or generation.custody_gone:
         confirmed = context.memory.vanished.get(version.id, view.as_of) < view.as_of
-        return replace(generation, stage=Stage.VANISHED if confirmed else Stage.DOUBTFUL)
+        return replace(
+            generation, stage=GenerationStage.VANISHED if confirmed else GenerationStage.DOUBTFUL
+        )
     lease = generation.lease
     if lease and (lease.ends <= context.now or lease.failed):
-        return replace(generation, stage=Stage.VANISHED)
-    return _with_limits(generation, context)
+        return replace(generation, stage=GenerationStage.VANISHED)
+    return _with_max_expiry(generation, context)
 
 
-def _observed(version: SecretVersion, view: GenerationView | None) -> Generation:
+def _observed_generation(version: SecretVersion, view: GenerationView | None) -> Generation:
     """Return a generation with the latest lookup of its lease and custody token."""
     not_yet = Unknown(Reason.LOOKING_AGAIN, "it has yet to be looked up")
     fates = (view.lease, view.custody) if view else (not_yet, not_yet)
@@ -178,7 +188,7 @@ def _observed(version: SecretVersion, view: GenerationView | None) -> Generation
     lease_gone, custody_gone = (isinstance(fate, Gone) for fate in fates)
     return Generation(
         mirror=version,
-        stage=Stage.ALIVE,
+        stage=GenerationStage.ALIVE,
         lease=lease,
         custody=custody,
         lease_gone=lease_gone,
@@ -199,10 +209,10 @@ def _is_foreign(generation: Generation) -> bool:
     return foreign_custody or (unknown is not None and unknown.foreign)
 
 
-def _with_limits(generation: Generation, context: Context) -> Generation:
+def _with_max_expiry(generation: Generation, context: Context) -> Generation:
     """Return a valid generation with its maximum expiry, and whether it is provisional."""
     version, lease, custody = generation.mirror, generation.lease, generation.custody
-    backoff = context.memory.backoffs.get(action_key(renew_lease(version)))
+    backoff = context.memory.backoffs.get(action_key(lease_renewal_action(version)))
     if backoff and not backoff.passes:
         generation = replace(generation, trouble=backoff.message)
     source = version.lease_role
@@ -211,20 +221,20 @@ def _with_limits(generation: Generation, context: Context) -> Generation:
         generation = replace(generation, longest=lease.started + role.max_ttl)
     generation = replace(
         generation,
-        hard_end=_hard_end(generation, role),
+        hard_end=_max_expiry(generation, role),
         ready_at=_ready_at(version, context),
-        doubted_at=_doubted_at(generation, context),
+        renewals_in_doubt_since=_renewals_in_doubt_since(generation, context),
     )
     # A token that was never renewed keeps its short TTL, so a crash leaves no credential behind.
     if custody and not (custody.renewed or custody.period or custody.foreign):
-        return replace(generation, stage=Stage.PROVISIONAL)
+        return replace(generation, stage=GenerationStage.PROVISIONAL)
     return generation
 
 
-def _doubted_at(generation: Generation, context: Context) -> float | None:
+def _renewals_in_doubt_since(generation: Generation, context: Context) -> float | None:
     """Return since when renewals are in doubt: they need Vault's own database login too."""
     lease = generation.lease
-    failure = context.memory.backoffs.get(mint_key(generation.mirror.secret))
+    failure = context.memory.backoffs.get(issue_backoff_key(generation.mirror.secret))
     if lease is None or failure is None or failure.since is None:
         return None
     if failure.reason not in (Reason.VAULT_REFUSED, Reason.DATABASE_UNREACHABLE):
@@ -235,11 +245,13 @@ def _doubted_at(generation: Generation, context: Context) -> float | None:
 
 def _ready_at(version: SecretVersion, context: Context) -> float | None:
     delay = version.identity.source.delay
-    at = context.memory.since(version.id, version.created, context.now) + delay
+    at = context.memory.event_time(version.id, version.created, context.now) + delay
     return at if delay and context.now < at else None
 
 
-def _without_lease(version: SecretVersion, leased: Leased, context: Context) -> Generation:
+def _generation_without_lease(
+    version: SecretVersion, leased: Leased, context: Context
+) -> Generation:
     """Return a static password or a certificate as a generation; its source judges its state.
 
     One read is enough to prove that it has ended.
@@ -247,7 +259,7 @@ def _without_lease(version: SecretVersion, leased: Leased, context: Context) -> 
     state = _state_of(version, context)
     generation = Generation(
         mirror=version,
-        stage=Stage.ALIVE,
+        stage=GenerationStage.ALIVE,
         lease=state.life,
         lease_gone=state.over,
         custody_gone=state.over,
@@ -259,10 +271,10 @@ def _without_lease(version: SecretVersion, leased: Leased, context: Context) -> 
         revoked_issuer=state.revoked_issuer,
     )
     if leased.retiring:
-        return replace(generation, stage=Stage.RETIRING)
+        return replace(generation, stage=GenerationStage.RETIRING)
     if state.unknown:
-        return replace(generation, stage=Stage.UNKNOWN)
-    return replace(generation, stage=Stage.VANISHED) if state.over else generation
+        return replace(generation, stage=GenerationStage.UNKNOWN)
+    return replace(generation, stage=GenerationStage.VANISHED) if state.over else generation
 
 
 def _state_of(version: SecretVersion, context: Context) -> CredentialState:
@@ -271,16 +283,16 @@ def _state_of(version: SecretVersion, context: Context) -> CredentialState:
     A certificate's expiry is thus known even while Vault is down.
     """
     source, memory, now = version.identity.source, context.memory, context.now
-    document, queried_at = context.vault.paths.get(source), context.vault.asked_at(source)
-    started = memory.since(version.id, instant(version.identity.created) / 1e9, now)
-    if source.ending == Ending.ROTATION:
-        is_fresh = queried_at > memory.met_at(version.id, now)
+    document, queried_at = context.vault.paths.get(source), context.vault.queried_at(source)
+    started = memory.event_time(version.id, parse_nanoseconds(version.identity.created) / 1e9, now)
+    if source.ending == InvalidatedBy.ROTATION:
+        is_fresh = queried_at > memory.first_observed_at(version.id, now)
         state = source.state_of(version, document, started, looked=is_fresh)
-        replaced = state.unknown and _is_replaced(version, context)
+        replaced = state.unknown and _has_later_password(version, context)
         return CredentialState(None, over=True) if replaced else state
-    is_fresh = queried_at > memory.since(version.id, version.created, now)
+    is_fresh = queried_at > memory.event_time(version.id, version.created, now)
     state = source.state_of(version, document, started, looked=is_fresh)
-    observed = _observed(version, context.vault.generations.get(version.id))
+    observed = _observed_generation(version, context.vault.generations.get(version.id))
     if observed.lease_gone or (state.life and state.life.ends <= now):
         return CredentialState(None, state.hard_end, over=True)
     if observed.lease and observed.lease.revoked_issuer:
@@ -290,11 +302,14 @@ def _state_of(version: SecretVersion, context: Context) -> CredentialState:
     return replace(state, unknown=state.unknown or observed.unknown)
 
 
-def _is_replaced(version: SecretVersion, context: Context) -> bool:
+def _has_later_password(version: SecretVersion, context: Context) -> bool:
     """Return whether the swarm has a later password of a static role, so this one is invalid."""
     role = version.leased.role if version.leased else ""
     return any(
-        map(version.made_before, context.swarm.of_static_role(version.identity.source, role))
+        map(
+            version.made_before,
+            context.swarm.versions_of_static_role(version.identity.source, role),
+        )
     )
 
 
@@ -303,7 +318,8 @@ def has_expired(version: SecretVersion, context: Context) -> bool:
     view = context.vault.generations.get(version.id)
     expiry: float | None
     if version.leased and version.leased.expires:
-        expiry = moment(version.leased.expires)  # a certificate's is known without any lookup
+        # a certificate's is known without any lookup
+        expiry = parse_seconds(version.leased.expires)
     elif view and isinstance(view.lease, Life):
         expiry = view.lease.ends
     else:
@@ -312,7 +328,7 @@ def has_expired(version: SecretVersion, context: Context) -> bool:
     return expiry is not None and expiry <= first_missed
 
 
-def vanished(context: Context) -> dict[str, float]:
+def first_missed_times(context: Context) -> dict[str, float]:
     """Return when each missing generation was first missed, by version id."""
     return {
         secret_id: context.memory.vanished.get(secret_id, view.as_of)
@@ -321,26 +337,28 @@ def vanished(context: Context) -> dict[str, float]:
     }
 
 
-def _hard_end(generation: Generation, role: Document | Unreadable | None) -> float | None:
+def _max_expiry(generation: Generation, role: Document | Unreadable | None) -> float | None:
     """Return a generation's maximum expiry: its lease's or its custody token's, if earlier."""
     lease, custody = generation.lease, generation.custody
-    ends: list[float] = []
+    expiries: list[float] = []
     if generation.longest is not None:
-        ends.append(generation.longest)  # the role's max_ttl
+        expiries.append(generation.longest)  # the role's max_ttl
     if lease and (generation.trouble or not lease.renewable):
-        ends.append(lease.ends)  # Vault refuses to renew it
-    elif lease and _is_capped(generation.mirror, lease, role):
-        ends.append(lease.ends)  # the latest renewal has reached a maximum
+        expiries.append(lease.ends)  # Vault refuses to renew it
+    elif lease and _is_renewal_capped(generation.mirror, lease, role):
+        expiries.append(lease.ends)  # the latest renewal has reached a maximum
     if custody and custody.foreign:
-        ends.append(custody.ends)  # the bridge never renews it
+        expiries.append(custody.ends)  # the bridge never renews it
     elif custody and custody.longest:
-        ends.append(custody.started + custody.longest)  # the token's explicit maximum
+        expiries.append(custody.started + custody.longest)  # the token's explicit maximum
     elif custody and custody.renewed and not custody.period:
-        ends.append(custody.ends)  # only a periodic token is renewed again
-    return min(ends, default=None)
+        expiries.append(custody.ends)  # only a periodic token is renewed again
+    return min(expiries, default=None)
 
 
-def _is_capped(version: SecretVersion, lease: Life, role: Document | Unreadable | None) -> bool:
+def _is_renewal_capped(
+    version: SecretVersion, lease: Life, role: Document | Unreadable | None
+) -> bool:
     """Return whether the last renewal granted less than usual; some engines give no other sign.
 
     The usual TTL is the lesser of the lease's first and the role's, which may have changed since.
@@ -348,10 +366,10 @@ def _is_capped(version: SecretVersion, lease: Life, role: Document | Unreadable 
     first_ttl = version.leased.ttl if version.leased else 0
     role_ttl = role.default_ttl if isinstance(role, RoleDocument) else 0.0
     usual_ttl = min(filter(None, (first_ttl, role_ttl)), default=0.0)
-    return lease.renewed and lease.granted < usual_ttl * CAPPED
+    return lease.renewed and lease.granted < usual_ttl * CAPPED_TTL_SHARE
 
 
-def forced_from(generation: Generation, timeout: float) -> float | None:
+def forced_rotation_time(generation: Generation, timeout: float) -> float | None:
     """Return the time from which services must leave a generation, despite windows and limits.
 
     A lifetime too short for two rollouts is at least half used, or rotations would never stop.
@@ -362,14 +380,16 @@ def forced_from(generation: Generation, timeout: float) -> float | None:
     return max(generation.hard_end - 2 * timeout, half)
 
 
-def renew_lease(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
+def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
     """Return the action that renews a generation's lease."""
     why = "the lease is due for renewal"
-    return tending(version, Tend.RENEW_LEASE, Reason.LEASE_KEPT, why, patience=patience)
+    return lease_action(
+        version, CredentialStep.RENEW_LEASE, Reason.LEASE_KEPT, why, patience=patience
+    )
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class NextStep:
     """The next step of a generation.
 
     Attributes:
@@ -383,13 +403,13 @@ class Need:
     following: str
     at: float | None = None
     why: str = ""
-    decision: Decision = NOTHING
+    decision: Decision = EMPTY_DECISION
     by_expiry: bool = False
 
 
-def tending(
+def lease_action(
     version: SecretVersion,
-    step: Tend,
+    step: CredentialStep,
     reason: Reason,
     why: str,
     *,
@@ -416,3 +436,12 @@ def tending(
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+Stage = GenerationStage
+vanished = first_missed_times
+forced_from = forced_rotation_time
+renew_lease = lease_renewal_action
+Need = NextStep
+tending = lease_action

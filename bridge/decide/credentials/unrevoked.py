@@ -14,25 +14,25 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.revoke import is_revocation_requested, revokes
-from bridge.decide.credentials.stage import Generation, Stage
-from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
-from bridge.decide.versions.target import Target
+from bridge.decide.credentials.revoke import is_revocation_requested, is_revoked_by_bridge
+from bridge.decide.credentials.stage import Generation, GenerationStage
+from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Unknown
 
-_SUSPENDED = (
+_SUSPENDED_MESSAGE = (
     "revocations are suspended, since many secrets are missing in Vault at once"
     f" ({Reason.MANY_MISSING})"
 )
 
 
-def unattempted_revocation(
+def unattempted_revocation_hold(
     generation: Generation,
-    target: Target | None,
+    target: SecretTarget | None,
     due_ids: Collection[str],
     context: Context,
     *,
@@ -43,31 +43,35 @@ def unattempted_revocation(
     Args:
         generation: One issued credential; its ``mirror`` is the Docker secret with the value.
         target: Its secret; None if that is no longer configured.
-        due_ids: The generations that nothing can need again, see ``may_end``.
+        due_ids: The generations that nothing can need again, see ``ids_safe_to_retire``.
         frozen: Whether this generation's revocation is suspended (I9).
     """
     version = generation.mirror
-    if not revokes(version, target):
+    if not is_revoked_by_bridge(version, target):
         return None  # this source's credentials are left to expire
-    is_due = version.id in due_ids or generation.stage == Stage.RETIRING
+    is_due = version.id in due_ids or generation.stage == GenerationStage.RETIRING
     if not is_due:
-        return _kept_by_alias(generation, target, context)
+        return _leftover_alias_hold(generation, target, context)
     if generation.unknown:
-        return _not_looked_up(version, generation.unknown, target, context)
-    if frozen and generation.lease and generation.stage in (Stage.ALIVE, Stage.RETIRING):
-        return _failure(version, Reason.MANY_MISSING, _SUSPENDED)
+        return _failed_lookup_hold(version, generation.unknown, target, context)
+    if (
+        frozen
+        and generation.lease
+        and generation.stage in (GenerationStage.ALIVE, GenerationStage.RETIRING)
+    ):
+        return _revocation_failed_hold(version, Reason.MANY_MISSING, _SUSPENDED_MESSAGE)
     return None
 
 
-def _not_looked_up(
-    version: SecretVersion, error: Unknown, target: Target | None, context: Context
+def _failed_lookup_hold(
+    version: SecretVersion, error: Unknown, target: SecretTarget | None, context: Context
 ) -> Hold | None:
     """Return the hold for a failed lookup; None if nobody needs to act on it here."""
     if error.foreign:
         return None  # another's lease is never revoked
     if error.reason == Reason.LOOKING_AGAIN:
         return None  # the answer is still to come
-    if error.away and target:
+    if error.is_vault_unavailable and target:
         return None  # the secret itself reports the outage
     is_tracked = version.leased is not None and version.leased.is_tracked
     if not is_tracked and (target is None or version not in target.mirrors):
@@ -76,13 +80,15 @@ def _not_looked_up(
     is_unconfigured = error.reason == Reason.UNMAPPED
     if is_unconfigured and not is_revocation_requested(version, context.swarm):
         return None
-    return _failure(version, error.reason, error.message)
+    return _revocation_failed_hold(version, error.reason, error.message)
 
 
-def _kept_by_alias(generation: Generation, target: Target | None, context: Context) -> Hold | None:
+def _leftover_alias_hold(
+    generation: Generation, target: SecretTarget | None, context: Context
+) -> Hold | None:
     """Return the hold of a requested revocation that a leftover alias delays for ever."""
     version = generation.mirror
-    if generation.over or not is_revocation_requested(version, context.swarm):
+    if generation.is_retired_or_lost or not is_revocation_requested(version, context.swarm):
         return None
     # A configured alias will be switched to a newer version, which frees this one.
     switched = {name for _, name in target.secret.aliases} if target else set()
@@ -95,11 +101,11 @@ def _kept_by_alias(generation: Generation, target: Target | None, context: Conte
         message=_message(version, f"the leftover alias {', '.join(names)} still has it"),
         cause=Reason.ALIAS_UNMANAGED,
         version_id=version.id,
-        steps=(alias_removal(names),),
+        steps=(alias_removal_step(names),),
     )
 
 
-def _failure(version: SecretVersion, cause: Reason, why: str) -> Hold:
+def _revocation_failed_hold(version: SecretVersion, cause: Reason, why: str) -> Hold:
     return Hold(
         secret=version.secret,
         reason=Reason.REVOCATION_FAILED,

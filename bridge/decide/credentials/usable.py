@@ -6,22 +6,22 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.versions.target import Target
+from bridge.decide.credentials.stage import Generation, GenerationStage, forced_rotation_time
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Service, UpdateState
+from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.text.times import timestamp
 
 
-def with_generations(target: Target, generations: Sequence[Generation]) -> Target:
+def with_usable_generation(target: SecretTarget, generations: Sequence[Generation]) -> SecretTarget:
     """Return the target of a leased secret, with its newest usable generation as current."""
-    usable = [g for g in generations if not g.over]
+    usable = [g for g in generations if not g.is_retired_or_lost]
     former = {v.id for v in target.others if v.leased and v.leased.ended}
-    target = _with_stages(target, generations)
+    target = _with_generation_stages(target, generations)
     return replace(
         target,
         vault_version=target.mirrors[0].identity.version if target.mirrors else None,
@@ -30,45 +30,56 @@ def with_generations(target: Target, generations: Sequence[Generation]) -> Targe
     )
 
 
-def with_former_generations(target: Target, former: Sequence[Generation]) -> Target:
+def with_former_role_generations(
+    target: SecretTarget, former: Sequence[Generation]
+) -> SecretTarget:
     """Return the target, so that no service rolls back to a lost credential of a former role."""
-    ended = {g.mirror.id for g in former if g.is_barred}
-    doubtful = {g.mirror.id: _unproven_hold(g) for g in former if g.stage == Stage.DOUBTFUL}
-    return replace(target, ended=target.ended | ended, unproven={**target.unproven, **doubtful})
-
-
-def _with_stages(target: Target, generations: Sequence[Generation]) -> Target:
-    """Return the target with its generations sorted into ended, unproven and removable."""
-    ended = {g.mirror.id for g in generations[1:] if g.stage == Stage.ENDED}
+    withheld_ids = {g.mirror.id for g in former if g.is_withheld}
+    doubtful = {
+        g.mirror.id: _not_yet_usable_hold(g) for g in former if g.stage == GenerationStage.DOUBTFUL
+    }
     return replace(
-        target,
-        ended=frozenset(g.mirror.id for g in generations if g.is_barred),
-        unproven={
-            g.mirror.id: _unproven_hold(g)
-            for g in generations
-            if not g.over and (g.stage != Stage.ALIVE or g.ready_at or g.rejected)
-        },
-        destroyed=target.destroyed | ended,
+        target, ended=target.ended | withheld_ids, unproven={**target.unproven, **doubtful}
     )
 
 
-def with_kv_leases(target: Target, generations: Sequence[Generation], context: Context) -> Target:
+def _with_generation_stages(
+    target: SecretTarget, generations: Sequence[Generation]
+) -> SecretTarget:
+    """Return the target with its generations sorted into ended, unproven and removable."""
+    removable_ids = {g.mirror.id for g in generations[1:] if g.stage == GenerationStage.ENDED}
+    return replace(
+        target,
+        ended=frozenset(g.mirror.id for g in generations if g.is_withheld),
+        unproven={
+            g.mirror.id: _not_yet_usable_hold(g)
+            for g in generations
+            if not g.is_retired_or_lost
+            and (g.stage != GenerationStage.ALIVE or g.ready_at or g.rejected)
+        },
+        destroyed=target.destroyed | removable_ids,
+    )
+
+
+def with_kv_leases(
+    target: SecretTarget, generations: Sequence[Generation], context: Context
+) -> SecretTarget:
     """Return the target of a KV path whose versions each hold a lease.
 
     A pipeline issues these credentials, so the bridge can report an invalid one but not replace it.
     """
-    target = _with_stages(target, generations)
+    target = _with_generation_stages(target, generations)
     newest = generations[0] if generations else None
     if newest is None or target.hold or target.create:
         return target
     name, version = target.secret.name, newest.mirror
-    if newest.stage == Stage.FOREIGN:
+    if newest.stage == GenerationStage.FOREIGN:
         message = (
             f"{version.docker_name} names a lease or a token that is not this bridge's: its token"
             f" needs the metadata bridge={context.instance} and secret={name}"
         )
         return replace(target, hold=Hold(secret=name, reason=Reason.FOREIGN_LEASE, message=message))
-    if newest.stage == Stage.VANISHED:
+    if newest.stage == GenerationStage.VANISHED:
         message = (
             f"the lease of {version.docker_name} is no longer valid:"
             f" {target.secret.source} needs another"
@@ -76,9 +87,9 @@ def with_kv_leases(target: Target, generations: Sequence[Generation], context: C
         return replace(
             target, hold=Hold(secret=name, reason=Reason.LEASE_VANISHED, message=message)
         )
-    if newest.stage in (Stage.DOUBTFUL, Stage.UNKNOWN):
-        return replace(target, hold=_unproven_hold(newest))
-    forced_at = forced_from(newest, context.rollout.timeout)
+    if newest.stage in (GenerationStage.DOUBTFUL, GenerationStage.UNKNOWN):
+        return replace(target, hold=_not_yet_usable_hold(newest))
+    forced_at = forced_rotation_time(newest, context.rollout.timeout)
     if forced_at is not None and forced_at <= context.now and newest.hard_end is not None:
         message = (
             f"the lease of {version.docker_name} expires at"
@@ -89,11 +100,11 @@ def with_kv_leases(target: Target, generations: Sequence[Generation], context: C
     return target
 
 
-def _unproven_hold(generation: Generation) -> Hold:
+def _not_yet_usable_hold(generation: Generation) -> Hold:
     """Return the hold that keeps services from a generation for now."""
     version = generation.mirror
-    unknown = None if generation.stage == Stage.DOUBTFUL else generation.unknown
-    if generation.stage == Stage.PROVISIONAL:
+    unknown = None if generation.stage == GenerationStage.DOUBTFUL else generation.unknown
+    if generation.stage == GenerationStage.PROVISIONAL:
         message = (
             f"{version.docker_name} was just issued; the bridge extends its lifetime, then goes on"
         )
@@ -119,53 +130,66 @@ def _unproven_hold(generation: Generation) -> Hold:
     return Hold(secret=version.secret, reason=unknown.reason, message=message, waits=waits)
 
 
-def failed(version: SecretVersion) -> bool:
+def has_generation_failed(version: SecretVersion) -> bool:
     """Return whether a generation was quarantined after a failure of any service.
 
     A good generation has not failed: a failure on it counts against the service.
     """
-    return not version.may_be_followed and bool(failed_for(version))
+    return not version.is_rollout_complete and bool(failed_service_ids(version))
 
 
-def update_may_be_the_cause(service: Service, context: Context) -> bool:
+def may_update_explain_failure(service: Service, context: Context) -> bool:
     """Return whether an update is running, or has stopped on anything that is not proven.
 
     A rollback that fails too stays open or paused for ever, and clears the update that it undid.
     """
-    if service.update in MOVING:
+    if service.update in UPDATE_IN_PROGRESS:
         return True
     is_paused = service.update == UpdateState.PAUSED
     changes = []
-    for version in context.swarm.rolling_to(context.instance, service.id):
+    for version in context.swarm.versions_rolling_to(context.instance, service.id):
         has_left = version.is_quarantined_for(service.id) and version.id not in service.secret_ids
         if not has_left and (record := version.open_record(service.id)):
             changes.append(SecretChange(version, record))
-    if is_paused and not (changes and all(change.is_intact(service) for change in changes)):
+    if is_paused and not (
+        changes and all(change.matches_task_template(service) for change in changes)
+    ):
         return True  # somebody's deploy has failed
     return not all(change.version.is_proved_for(service.id) for change in changes)
 
 
-def failed_for(version: SecretVersion) -> set[str]:
+def failed_service_ids(version: SecretVersion) -> set[str]:
     """Return the ids of the services that failed on it, other than as a suspect; "" for all."""
-    return set(version.quarantines(By.FAILURE, By.SERVICE))
+    return set(version.quarantines(QuarantineCause.FAILURE, QuarantineCause.SERVICE))
 
 
-def failures_of(version: SecretVersion) -> list[Quarantine]:
+def failure_quarantines(version: SecretVersion) -> list[Quarantine]:
     """Return the quarantine marks that no operator set."""
-    return [mark for mark in version.asides.values() if mark.by != By.OPERATOR]
+    return [mark for mark in version.asides.values() if mark.by != QuarantineCause.OPERATOR]
 
 
 def is_suspect(version: SecretVersion) -> bool:
     """Return whether a generation failed together with a version of another secret."""
-    return bool(version.quarantines(By.SUSPECT))
+    return bool(version.quarantines(QuarantineCause.SUSPECT))
 
 
-def rolled_back(version: SecretVersion) -> bool:
+def is_rolled_back_by_operator(version: SecretVersion) -> bool:
     """Return whether an operator has quarantined a generation, for any service."""
-    return bool(version.quarantines(By.OPERATOR))
+    return bool(version.quarantines(QuarantineCause.OPERATOR))
 
 
-def usable_of(generations: Iterable[Generation]) -> list[Generation]:
+def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
     """Return the valid generations that have not failed; rolled-back ones as a last resort."""
-    live = [g for g in generations if g.live and not failed(g.mirror)]
-    return [g for g in live if not rolled_back(g.mirror)] or live
+    live = [g for g in generations if g.live and not has_generation_failed(g.mirror)]
+    return [g for g in live if not is_rolled_back_by_operator(g.mirror)] or live
+
+
+# Former names, which are released.
+with_generations = with_usable_generation
+with_former_generations = with_former_role_generations
+failed = has_generation_failed
+update_may_be_the_cause = may_update_explain_failure
+failed_for = failed_service_ids
+failures_of = failure_quarantines
+rolled_back = is_rolled_back_by_operator
+usable_of = usable_generations

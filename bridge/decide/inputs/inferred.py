@@ -10,20 +10,20 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.inputs.trees import grow
+from bridge.decide.inputs.trees import expand_trees
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
 from bridge.model.stored.leased import GenerationView
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import EVERYTHING, NOT_ASKED, Seen, VaultView
+from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors, VaultView
 from bridge.model.versions.documents import Document, KvDocument, Life, RoleDocument, Unreadable
 from bridge.model.versions.source import Source
 
 _A_DAY = 86400.0
 
 
-def infer_vault(
-    desired: Desired, swarm: SwarmView, now: float, vault_errors: Seen | None = None
+def infer_vault_view(
+    desired: Desired, swarm: SwarmView, now: float, vault_errors: VaultErrors | None = None
 ) -> VaultView:
     """Return a view of Vault, assuming that nothing changed there since the leader's last write.
 
@@ -32,42 +32,44 @@ def infer_vault(
     Args:
         vault_errors: The secrets that the leader cannot use in Vault, if that was queried.
     """
-    desired = without_vault(desired, swarm)
-    paths = _paths(desired, swarm, vault_errors or {})
+    desired = resolve_without_vault(desired, swarm)
+    paths = _inferred_documents(desired, swarm, vault_errors or {})
     if vault_errors is not None:
-        paths = _with_working_roles(paths, desired, swarm)
+        paths = _with_roles_assumed_readable(paths, desired, swarm)
     vault_errors = vault_errors or {}
     alive = Life(started=now, ends=now + _A_DAY, granted=_A_DAY, renewed=True)
-    generations = {v.id: GenerationView(now, alive, alive) for v in swarm.mirrors if v.leased}
+    generations = {v.id: GenerationView(now, alive, alive) for v in swarm.versions if v.leased}
     names = {secret.name for secret in desired.secrets}
     return VaultView(
         as_of=now,
         paths=paths,
         generations=generations,
         inferred=True,
-        unmet={name: why for name, why in vault_errors.items() if name not in names | {EVERYTHING}},
+        unmet={
+            name: why for name, why in vault_errors.items() if name not in names | {ALL_SECRETS}
+        },
         unusable={name: why for name, why in vault_errors.items() if name in names},
     )
 
 
-def _paths(
-    desired: Desired, swarm: SwarmView, vault_errors: Seen
+def _inferred_documents(
+    desired: Desired, swarm: SwarmView, vault_errors: VaultErrors
 ) -> Mapping[Source, Document | Unreadable]:
     """Return the inferred document of each path, from the secret that knows most about it."""
-    paths: dict[Source, Document | Unreadable] = dict.fromkeys(desired.sources, NOT_ASKED)
+    paths: dict[Source, Document | Unreadable] = dict.fromkeys(desired.sources, NOT_QUERIED)
     for secret in desired.secrets:
-        versions = swarm.mirrors_of(desired.instance, secret.name)
+        versions = swarm.versions_of(desired.instance, secret.name)
         of_source = [version for version in versions if version.identity.source == secret.source]
         verdict = swarm.verdicts.get(secret.name)
         refused = verdict.identity if verdict else None
-        leader_error = vault_errors.get(secret.name) or vault_errors.get(EVERYTHING)
+        leader_error = vault_errors.get(secret.name) or vault_errors.get(ALL_SECRETS)
         document = leader_error or secret.source.inferred(of_source, refused)
         if document:
             paths[secret.source] = _more_informative(paths[secret.source], document)
     return paths
 
 
-def _with_working_roles(
+def _with_roles_assumed_readable(
     paths: Mapping[Source, Document | Unreadable], desired: Desired, swarm: SwarmView
 ) -> Mapping[Source, Document | Unreadable]:
     """Count a role as readable if it has issued a generation, and the leader reports no error.
@@ -77,22 +79,22 @@ def _with_working_roles(
     working = {
         secret.source: RoleDocument(0.0, 0.0)
         for secret in desired.secrets
-        if secret.leased and paths.get(secret.source) == NOT_ASKED
-        if swarm.mirrors_of(desired.instance, secret.name)
+        if secret.leased and paths.get(secret.source) == NOT_QUERIED
+        if swarm.versions_of(desired.instance, secret.name)
     }
     return {**paths, **working}
 
 
-def without_vault(configured: Desired, swarm: SwarmView) -> Desired:
+def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
     """Resolve the configuration by the swarm alone: trees give their mirrored, needed paths."""
     return resolve(configured, World(_unqueried_vault(swarm.as_of), swarm)).desired
 
 
-def with_mirrored(configured: Desired, swarm: SwarmView) -> Desired:
+def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired:
     """Return the configuration with the secrets of its trees that are mirrored, used or not."""
-    names = {v.secret for v in swarm.mirrors if v.instance == configured.instance}
-    grown = grow(configured, World(_unqueried_vault(swarm.as_of), swarm), names)
-    return replace(configured, secrets=(*configured.secrets, *grown.secrets))
+    names = {v.secret for v in swarm.versions if v.instance == configured.instance}
+    expanded_trees = expand_trees(configured, World(_unqueried_vault(swarm.as_of), swarm), names)
+    return replace(configured, secrets=(*configured.secrets, *expanded_trees.secrets))
 
 
 def _unqueried_vault(now: float) -> VaultView:
@@ -106,3 +108,9 @@ def _more_informative(
     if not isinstance(one, KvDocument):
         return other
     return other if isinstance(other, KvDocument) and other.current > one.current else one
+
+
+# Former names, which are released.
+infer_vault = infer_vault_view
+without_vault = resolve_without_vault
+with_mirrored = with_mirrored_tree_secrets

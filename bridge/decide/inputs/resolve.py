@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator
 from collections.abc import Mapping as Map
 from dataclasses import dataclass, replace
 
-from bridge.decide.inputs.trees import Grown, grow
+from bridge.decide.inputs.trees import ExpandedTrees, expand_trees
 from bridge.model.configuration.desired import (
     AskedBy,
     Desired,
@@ -26,15 +26,15 @@ from bridge.model.configuration.desired import (
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.swarm.file_fields import read_ask
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.swarm.file_fields import read_request_label
 from bridge.model.swarm.service import Service
-from bridge.model.text.suggestions import nearest
+from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.labels import PREFIX
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class Resolved:
     """The resolved configuration of one cycle.
 
     Attributes:
@@ -46,35 +46,39 @@ class Asked:
     holds: tuple[Hold, ...] = ()
 
 
-def resolved(desired: Desired | Asked, world: World) -> Asked:
+def ensure_resolved(desired: Desired | Resolved, world: World) -> Resolved:
     """Resolve a configuration, unless the caller has already done so.
 
     Args:
         desired: The configuration, or the result of ``resolve`` for this same world.
     """
-    return desired if isinstance(desired, Asked) else resolve(desired, world)
+    return desired if isinstance(desired, Resolved) else resolve(desired, world)
 
 
-def resolve(configured: Desired, world: World) -> Asked:
+def resolve(configured: Desired, world: World) -> Resolved:
     """Return the configuration with its trees and labels expanded against Vault and the swarm."""
     labelled = [service for service in world.swarm.services if service.asks]
     if not (labelled or configured.trees):
-        return Asked(configured)
+        return Resolved(configured)
     adopts = {
-        name: request for name, request in world.swarm.wishes.items() if request.do == Do.ADOPT
+        name: request
+        for name, request in world.swarm.wishes.items()
+        if request.do == RequestCommand.ADOPT
     }
-    grown = grow(configured, world, _needed_names(labelled, adopts, configured.discovery))
-    secrets = {secret.name: secret for secret in (*configured.secrets, *grown.secrets)}
+    expanded_trees = expand_trees(
+        configured, world, _needed_names(labelled, adopts, configured.discovery)
+    )
+    secrets = {secret.name: secret for secret in (*configured.secrets, *expanded_trees.secrets)}
     added: defaultdict[str, list[Mapping]] = defaultdict(list)
-    holds = [*grown.holds.values(), *_refused_adoptions(adopts, secrets, configured)]
-    for name, result in _resolve_labels(labelled, secrets, grown, configured):
+    holds = [*expanded_trees.holds.values(), *_refused_adoption_holds(adopts, secrets, configured)]
+    for name, result in _resolve_labels(labelled, secrets, expanded_trees, configured):
         if isinstance(result, Mapping):
             added[name].append(result)
         else:
             holds.append(result)
     for name, mappings in added.items():
         secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
-    return Asked(replace(configured, secrets=tuple(secrets.values())), tuple(holds))
+    return Resolved(replace(configured, secrets=tuple(secrets.values())), tuple(holds))
 
 
 def _needed_names(
@@ -85,13 +89,13 @@ def _needed_names(
     return granted.union(name for name, request in adopts.items() if not request.refused)
 
 
-def _refused_adoptions(
+def _refused_adoption_holds(
     adopts: Map[str, OperatorRequest], secrets: Collection[str], configured: Desired
 ) -> Iterator[Hold]:
     """Yield a hold for each refused adoption of a tree's name that has no secret to report it."""
     for name, request in adopts.items():
         reported_elsewhere = name in secrets or not any(
-            tree.may_name(name) for tree in configured.trees
+            tree.could_produce_name(name) for tree in configured.trees
         )
         if request.refused and not reported_elsewhere:
             message = f"adopt was refused: {request.refused}"
@@ -101,7 +105,7 @@ def _refused_adoptions(
 def _resolve_labels(
     labelled: Iterable[Service],
     secrets: Map[str, DesiredSecret],
-    grown: Grown,
+    expanded_trees: ExpandedTrees,
     configured: Desired,
 ) -> Iterator[tuple[str, Mapping | Hold]]:
     """Yield the secret's name and the mapping or hold for each label, service by service."""
@@ -110,7 +114,7 @@ def _resolve_labels(
         for name in service.asks:
             # An entry in the configuration wins over the label.
             if (name, service.name) not in listed:
-                result = _resolve_label(service, name, secrets, grown, configured)
+                result = _resolve_label(service, name, secrets, expanded_trees, configured)
                 if result:
                     yield name, result
 
@@ -119,7 +123,7 @@ def _resolve_label(
     service: Service,
     name: str,
     secrets: Map[str, DesiredSecret],
-    grown: Grown,
+    expanded_trees: ExpandedTrees,
     configured: Desired,
 ) -> Mapping | Hold | None:
     """Return the mapping that a label requests, or its hold; None if it is for another bridge."""
@@ -127,20 +131,25 @@ def _resolve_label(
     hold = Hold(secret=name, reason=Reason.LABEL_MISTAKEN, message="", service=service.name)
     if not is_granted(configured.discovery, service.name, name):
         # Another bridge may have a secret of that name, and judges the label itself.
-        if name not in secrets and not grown.has(name):
+        if name not in secrets and not expanded_trees.has(name):
             return None
         message = f"{label}: `discovery.allow_services` does not let it ask for that"
         return replace(hold, reason=Reason.LABEL_NOT_ALLOWED, message=message)
     if name not in secrets:
-        tree_hold = grown.why_not(name)
+        tree_hold = expanded_trees.why_missing(name)
         if tree_hold:
             return replace(
                 hold, reason=tree_hold.reason, message=tree_hold.message, waits=tree_hold.waits
             )
-        close = nearest(name, secrets)
+        close = closest_name(name, secrets)
         hint = f"; did you mean {close}?" if close else ""
         return replace(hold, message=f"{label}: there is no secret {name}{hint}")
-    file = read_ask(service.asks[name])
+    file = read_request_label(service.asks[name])
     if isinstance(file, str):  # the label's value is invalid, and this is the error
         return replace(hold, message=f"{label}: {file}")
     return Mapping(service.name, (file,), AskedBy.LABEL)
+
+
+# Former names, which are released.
+Asked = Resolved
+resolved = ensure_resolved

@@ -25,17 +25,17 @@ from bridge.model.configuration.desired import Desired, DesiredSecret, Tree
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.names import MAX_NAME, is_valid_name
 from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, slots=True)
-class _Claim:
+class _NameClaim:
     """A path's claim to a secret name."""
 
     tree: Tree
@@ -44,25 +44,25 @@ class _Claim:
 
 
 @dataclass(frozen=True, slots=True)
-class _Listed:
+class _TreeListing:
     """The listed paths of all trees.
 
     Attributes:
         claims: By name in lower case, since Docker's names are unique regardless of case.
-        odd: The names that Docker does not allow, or that several paths claim.
-        always: The names that are mirrored whether anything needs them or not.
+        invalid_or_contested: The names that Docker does not allow, or that several paths claim.
+        always_mirrored: The names that are mirrored whether anything needs them or not.
         counts: The number of paths in each tree. A tree with too many adds nothing to ``odd`` or
             ``always``.
     """
 
-    claims: Mapping[str, tuple[_Claim, ...]]
-    odd: frozenset[str]
-    always: frozenset[str]
+    claims: Mapping[str, tuple[_NameClaim, ...]]
+    invalid_or_contested: frozenset[str]
+    always_mirrored: frozenset[str]
     counts: Mapping[Tree, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Grown:
+class ExpandedTrees:
     """The secrets and holds that the trees expand to.
 
     Attributes:
@@ -72,7 +72,7 @@ class Grown:
 
     secrets: tuple[DesiredSecret, ...]
     holds: Mapping[str, Hold]
-    _listed: _Listed
+    _listed: _TreeListing
     _trees: tuple[Tree, ...]
     _inferred: bool = False
 
@@ -80,9 +80,9 @@ class Grown:
         """Return whether a path of this name is listed."""
         return any(claim.name == name for claim in self._listed.claims.get(name.lower(), ()))
 
-    def why_not(self, name: str) -> Hold | None:
+    def why_missing(self, name: str) -> Hold | None:
         """Return the hold that explains why a name has no secret; None if there is none."""
-        trees = [tree for tree in self._trees if tree.may_name(name)]
+        trees = [tree for tree in self._trees if tree.could_produce_name(name)]
         of_trees = (self.holds.get(tree.name) for tree in trees)
         why = self.holds.get(name) or next(filter(None, of_trees), None)
         if why is None and trees and self._inferred:
@@ -90,8 +90,10 @@ class Grown:
             why = Hold(secret=name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
         return why
 
+    why_not = why_missing  # released name
 
-def grow(configured: Desired, world: World, requested: Collection[str]) -> Grown:
+
+def expand_trees(configured: Desired, world: World, requested: Collection[str]) -> ExpandedTrees:
     """Expand all trees into secrets.
 
     Args:
@@ -99,8 +101,8 @@ def grow(configured: Desired, world: World, requested: Collection[str]) -> Grown
     """
     trees = configured.trees
     if not trees:
-        return Grown((), {}, _listed(()), ())
-    listed = _listed(tuple((tree, _paths_of(tree, world.vault)) for tree in trees))
+        return ExpandedTrees((), {}, _index_listings(()), ())
+    listed = _index_listings(tuple((tree, _paths_of(tree, world.vault)) for tree in trees))
     resolver = _NameResolver(
         configured=configured,
         swarm=world.swarm,
@@ -109,7 +111,12 @@ def grow(configured: Desired, world: World, requested: Collection[str]) -> Grown
         sources={secret.source for secret in configured.secrets},
     )
     needed: defaultdict[str, set[str]] = defaultdict(set)
-    for name in (*requested, *resolver.in_use(), *listed.always, *resolver.spare(world.vault)):
+    for name in (
+        *requested,
+        *resolver.names_in_use(),
+        *listed.always_mirrored,
+        *resolver.names_kept_without_service(world.vault),
+    ):
         needed[name.lower()].add(name)
     holds = (
         _holds_from_leader(world.vault)
@@ -117,20 +124,22 @@ def grow(configured: Desired, world: World, requested: Collection[str]) -> Grown
         else _tree_holds(trees, listed, world.vault)
     )
     secrets: list[DesiredSecret] = []
-    for lower in sorted(needed.keys() | listed.odd | (resolver.entries & listed.claims.keys())):
-        secret, hold = resolver.settle(lower, needed.get(lower, set()))
+    for lower in sorted(
+        needed.keys() | listed.invalid_or_contested | (resolver.entries & listed.claims.keys())
+    ):
+        secret, hold = resolver.assign_name(lower, needed.get(lower, set()))
         if secret:
             secrets.append(secret)
         if hold:
             holds[hold.secret] = hold
-    return Grown(tuple(secrets), holds, listed, trees, world.vault.inferred)
+    return ExpandedTrees(tuple(secrets), holds, listed, trees, world.vault.inferred)
 
 
 def tree_of(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
     """Return the first tree that gives a path this name."""
     for tree in trees:
         path = tree.place.path_of(source)
-        if path is not None and tree.has(path) and tree.name_of(path) == name:
+        if path is not None and tree.includes(path) and tree.name_of(path) == name:
             return tree
     return None
 
@@ -146,57 +155,59 @@ class _NameResolver:
 
     configured: Desired
     swarm: SwarmView
-    listed: _Listed
+    listed: _TreeListing
     entries: set[str]
     sources: set[Source]
 
-    def in_use(self) -> Iterator[str]:
+    def names_in_use(self) -> Iterator[str]:
         """Yield the names whose versions a service refers to."""
         for secret_id in self.swarm.services_by_secret:
-            version = self.swarm.mirror_by_id.get(secret_id)
+            version = self.swarm.version_by_id.get(secret_id)
             ours = version is not None and version.instance == self.configured.instance
             if version and ours and version.secret.lower() not in self.entries:
                 yield version.secret
 
-    def spare(self, vault: VaultView) -> Iterator[str]:
+    def names_kept_without_service(self, vault: VaultView) -> Iterator[str]:
         """Yield the mirrored names that stay without any service, while their path may exist."""
         for tree in self.configured.trees:
             unlisted = self._unlisted_folders(tree, vault)
-            for version in self._spare_versions(tree, is_whole=not unlisted):
+            for version in self._versions_kept_without_service(tree, is_whole=not unlisted):
                 name, source = version.secret, version.identity.source
                 path = tree.place.path_of(source)
-                if path is None or self._is_released(name, vault):
+                if path is None or self._is_forgotten_or_gone(name, vault):
                     continue
                 claims = self.listed.claims.get(name.lower(), ())
                 if path.startswith(unlisted) or any(claim.source == source for claim in claims):
                     yield name
 
-    def _spare_versions(self, tree: Tree, *, is_whole: bool) -> Iterator[SecretVersion]:
+    def _versions_kept_without_service(
+        self, tree: Tree, *, is_whole: bool
+    ) -> Iterator[SecretVersion]:
         """Yield the versions with an alias, or all if they stand in for a tree's listing."""
         swarm = self.swarm
-        ids = swarm.mirror_by_id.keys() if tree.mirror_all and not is_whole else swarm.aliased_ids
-        for version in filter(None, map(swarm.mirror_by_id.get, ids)):
+        ids = swarm.version_by_id.keys() if tree.mirror_all and not is_whole else swarm.aliased_ids
+        for version in filter(None, map(swarm.version_by_id.get, ids)):
             is_ours = version.instance == self.configured.instance
             if is_ours and version.secret.lower() not in self.entries:
                 yield version
 
-    def _is_released(self, name: str, vault: VaultView) -> bool:
+    def _is_forgotten_or_gone(self, name: str, vault: VaultView) -> bool:
         """Return whether an operator ran `forget`, or the leader has found the path to be gone."""
         by_leader = vault.unusable.get(name)
         if by_leader and by_leader.reason == Reason.UNMAPPED:
             return True
-        return self.swarm.wish_to(Do.FORGET, name) is not None
+        return self.swarm.pending_request(RequestCommand.FORGET, name) is not None
 
     def _unlisted_folders(self, tree: Tree, vault: VaultView) -> tuple[str, ...]:
         """Return the folders that have no usable listing; "" stands for the whole tree."""
-        listing = vault.at(tree.place)
-        if isinstance(listing, PathList) and not _is_full(tree, self.listed.counts):
+        listing = vault.result_for(tree.place)
+        if isinstance(listing, PathList) and not _exceeds_max_secrets(tree, self.listed.counts):
             return listing.denied
         if isinstance(listing, Unreadable) and listing.reason == Reason.PATH_MISSING:
             return ()  # Vault has no empty folders, so the last path was deleted
         return ("",)
 
-    def settle(self, lower: str, needed: set[str]) -> tuple[DesiredSecret | None, Hold | None]:
+    def assign_name(self, lower: str, needed: set[str]) -> tuple[DesiredSecret | None, Hold | None]:
         """Return the secret of a name, and the hold of the paths that do not get that name.
 
         Args:
@@ -209,17 +220,17 @@ class _NameResolver:
         chosen = mirrored or claims[0]
         why = self._why_unavailable(lower, chosen, alone=len(claims) == 1 or mirrored is not None)
         if why:
-            return None, _clash(claims, f"{chosen.name}{why}")
+            return None, _name_clash_hold(claims, f"{chosen.name}{why}")
         others = [claim for claim in claims if claim != chosen]
         taken = f"{chosen.name}, which has versions of {chosen.source}"
-        hold = _clash(others, taken) if others else None
-        full = _is_full(chosen.tree, self.listed.counts)
+        hold = _name_clash_hold(others, taken) if others else None
+        full = _exceeds_max_secrets(chosen.tree, self.listed.counts)
         # An unneeded path is not read, and a tree with too many paths begins no new one.
         if chosen.name not in needed or (full and mirrored is None):
             return None, hold
         return chosen.tree.secret(chosen.name, chosen.source), hold
 
-    def _claims(self, lower: str, needed: set[str]) -> tuple[list[_Claim], _Claim | None]:
+    def _claims(self, lower: str, needed: set[str]) -> tuple[list[_NameClaim], _NameClaim | None]:
         """Return the paths that claim a name, and the one that is mirrored under it."""
         claims = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
         others = {claim.name for claim in claims} - needed
@@ -228,30 +239,30 @@ class _NameResolver:
             claims.append(mirrored)  # it keeps its name although it is not listed (I9)
         return claims, mirrored
 
-    def _why_unavailable(self, lower: str, chosen: _Claim, *, alone: bool) -> str:
+    def _why_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
         """Return why no path gets a name; empty if one does."""
         if lower in self.entries:
             return ", which is listed below `secrets`"
         if not is_valid_name(chosen.name):
-            return f", which Docker does not allow: {_ALLOWED}"
+            return f", which Docker does not allow: {_ALLOWED_NAME_TEXT}"
         return "" if alone else ", and that is one name to Docker"
 
-    def _mirrored_claim(self, names: Iterable[str]) -> _Claim | None:
+    def _mirrored_claim(self, names: Iterable[str]) -> _NameClaim | None:
         """Return the claim of the first name that has versions from a path in a tree."""
         for name in names:
-            for version in self.swarm.mirrors_of(self.configured.instance, name)[:1]:
+            for version in self.swarm.versions_of(self.configured.instance, name)[:1]:
                 source = version.identity.source
                 if source in self.sources:
                     continue
                 if tree := tree_of(name, source, self.configured.trees):
-                    return _Claim(tree, name, source)
+                    return _NameClaim(tree, name, source)
         return None
 
 
-_ALLOWED = f"at most {MAX_NAME} letters, digits, `_`, `-` and `.`"
+_ALLOWED_NAME_TEXT = f"at most {MAX_NAME} letters, digits, `_`, `-` and `.`"
 
 
-def _clash(claims: Sequence[_Claim], outcome: str) -> Hold:
+def _name_clash_hold(claims: Sequence[_NameClaim], outcome: str) -> Hold:
     sources = " and ".join(str(claim.source) for claim in claims[:3])
     more = f" and {len(claims) - 3} more" if len(claims) > 3 else ""  # noqa: PLR2004 - as above
     message = (
@@ -265,31 +276,31 @@ def _clash(claims: Sequence[_Claim], outcome: str) -> Hold:
 
 
 def _paths_of(tree: Tree, vault: VaultView) -> tuple[str, ...]:
-    listing = vault.at(tree.place)
+    listing = vault.result_for(tree.place)
     return listing.paths if isinstance(listing, PathList) else ()
 
 
-def _is_full(tree: Tree, counts: Mapping[Tree, int]) -> bool:
+def _exceeds_max_secrets(tree: Tree, counts: Mapping[Tree, int]) -> bool:
     """Return whether a tree has more paths than ``max_secrets``."""
     return counts[tree] > tree.max_secrets
 
 
 @lru_cache(maxsize=8)
-def _listed(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _Listed:
+def _index_listings(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _TreeListing:
     """Index the listings by name; cached, since they rarely change between cycles."""
-    claims: defaultdict[str, dict[tuple[str, Source], _Claim]] = defaultdict(dict)
+    claims: defaultdict[str, dict[tuple[str, Source], _NameClaim]] = defaultdict(dict)
     counts: dict[Tree, int] = {}
     for tree, paths in lists:
-        included = [path for path in paths if tree.has(path)]
+        included = [path for path in paths if tree.includes(path)]
         counts[tree] = len(included)
         for path in included:
-            claim = _Claim(tree, tree.name_of(path), tree.place.below(path))
+            claim = _NameClaim(tree, tree.name_of(path), tree.place.below(path))
             claims[claim.name.lower()].setdefault((claim.name, claim.source), claim)
     by_name = {lower: tuple(rivals.values()) for lower, rivals in claims.items()}
     within_limit = {
         lower: rivals
         for lower, rivals in by_name.items()
-        if not all(_is_full(claim.tree, counts) for claim in rivals)
+        if not all(_exceeds_max_secrets(claim.tree, counts) for claim in rivals)
     }
     odd = (
         lower
@@ -297,7 +308,7 @@ def _listed(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _Listed:
         if len(rivals) > 1 or not is_valid_name(lower)
     )
     always = (c.name for rivals in within_limit.values() for c in rivals if c.tree.mirror_all)
-    return _Listed(by_name, frozenset(odd), frozenset(always), counts)
+    return _TreeListing(by_name, frozenset(odd), frozenset(always), counts)
 
 
 def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
@@ -309,15 +320,15 @@ def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
     }
 
 
-def _tree_holds(trees: Sequence[Tree], listed: _Listed, vault: VaultView) -> dict[str, Hold]:
+def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -> dict[str, Hold]:
     """Return the holds of whole trees, by name pattern."""
-    holds = (_tree_hold(tree, vault.at(tree.place), listed.counts[tree]) for tree in trees)
+    holds = (_tree_hold(tree, vault.result_for(tree.place), listed.counts[tree]) for tree in trees)
     return {hold.secret: hold for hold in holds if hold}
 
 
 def _tree_hold(tree: Tree, listing: Document | Unreadable, count: int) -> Hold | None:
     if isinstance(listing, Unreadable):
-        return _hold(tree, listing.reason, listing.message, waits=listing == NOT_YET)
+        return _hold(tree, listing.reason, listing.message, waits=listing == NOT_READ_YET)
     if not isinstance(listing, PathList):
         return None
     if count > tree.max_secrets:
@@ -335,3 +346,8 @@ def _tree_hold(tree: Tree, listing: Document | Unreadable, count: int) -> Hold |
 
 def _hold(tree: Tree, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=tree.name, reason=reason, message=message, waits=waits)
+
+
+# Former names, which are released.
+Grown = ExpandedTrees
+grow = expand_trees

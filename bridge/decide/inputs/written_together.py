@@ -13,16 +13,16 @@ from bridge.decide.context import Context
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Source
 
-TOGETHER = 1.5
+SAME_CHANGE_WINDOW = 1.5
 """Seconds within which two writes count as one change, even without ``rollout.settle``."""
 
 
 @dataclass(frozen=True, slots=True)
-class OtherPaths:
+class RelatedPaths:
     """The paths to read before a plan's updates.
 
     Attributes:
@@ -33,7 +33,7 @@ class OtherPaths:
     delay: float
 
 
-def other_paths(plan: Plan, context: Context) -> OtherPaths:
+def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
     """Return the paths that were not read since the change that their service is about to get.
 
     So a path that many services share is read once in a mass rotation, not once for each.
@@ -46,39 +46,44 @@ def other_paths(plan: Plan, context: Context) -> OtherPaths:
         versions = list(_current_versions(action, context))
         if not versions:
             continue
-        complete_at = max(_complete_at(version, context) for version in versions)
+        complete_at = max(_related_writes_done_at(version, context) for version in versions)
         changed = {version.identity.source for version in versions}
-        for path in _paths_of(action.service_id, context) - changed:
-            if context.vault.asked_at(path) < complete_at and _answers(path, context):
+        for path in _kv_paths_of_service(action.service_id, context) - changed:
+            if context.vault.queried_at(path) < complete_at and _is_path_responsive(path, context):
                 paths.add(path)
-                delay = max(delay, min(complete_at - context.now, TOGETHER))
-    return OtherPaths(frozenset(paths), delay)
+                delay = max(delay, min(complete_at - context.now, SAME_CHANGE_WINDOW))
+    return RelatedPaths(frozenset(paths), delay)
 
 
 def _current_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
     """Yield the update's versions that are current in KV; a rollback waits for no other path."""
     for swap in update.swaps:
-        version = context.swarm.mirror_by_id.get(swap.to_id)
-        seen = context.memory.seen.get(version.secret) if version else None
-        if version and seen and seen[0] == version.identity and not seen[0].source.leased:
+        version = context.swarm.version_by_id.get(swap.to_id)
+        first_seen = context.memory.seen.get(version.secret) if version else None
+        if (
+            version
+            and first_seen
+            and first_seen[0] == version.identity
+            and not first_seen[0].source.leased
+        ):
             yield version
 
 
-def _complete_at(version: SecretVersion, context: Context) -> float:
+def _related_writes_done_at(version: SecretVersion, context: Context) -> float:
     """Return the time by which all that belongs to a version was written."""
     _, seen_at = context.memory.seen[version.secret]
-    written_at = min(moment(version.identity.created), seen_at)  # Vault's clock may be ahead
-    return max(written_at + TOGETHER, seen_at + context.rollout.settle)
+    written_at = min(parse_seconds(version.identity.created), seen_at)  # Vault's clock may be ahead
+    return max(written_at + SAME_CHANGE_WINDOW, seen_at + context.rollout.settle)
 
 
-def _paths_of(service_id: str, context: Context) -> set[Source]:
+def _kv_paths_of_service(service_id: str, context: Context) -> set[Source]:
     service = context.swarm.service_by_id[service_id]
-    versions = filter(None, map(context.swarm.mirror_by_id.get, service.secret_ids))
+    versions = filter(None, map(context.swarm.version_by_id.get, service.secret_ids))
     sources = {version.identity.source for version in versions}
     return {source for source in sources if not source.leased and source in context.vault.paths}
 
 
-def _answers(path: Source, context: Context) -> bool:
+def _is_path_responsive(path: Source, context: Context) -> bool:
     """Return whether a read is worth waiting for: one that hangs holds up no other path (I8)."""
-    latest = context.vault.at(path)
+    latest = context.vault.result_for(path)
     return not (isinstance(latest, Unreadable) and (latest.hung or latest.everywhere))

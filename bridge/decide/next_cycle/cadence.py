@@ -11,39 +11,41 @@ from __future__ import annotations
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.plan import Plan
 
-ROLLING_LOOK = 1.0
+ROLLOUT_POLL_INTERVAL = 1.0
 """Seconds between two reads of the swarm while work is in progress."""
 
-SECOND_LOOK = 1.0
+CONFIRMATION_DELAY = 1.0
 """Seconds before Vault is read again to confirm that something is missing."""
 
-EVENT_GAP = 0.2
+EVENT_CYCLE_INTERVAL = 0.2
 """Seconds between two cycles during a long series of events."""
 
-EVENT_LEEWAY = 4 * EVENT_GAP
+EVENT_BURST_ALLOWANCE = 4 * EVENT_CYCLE_INTERVAL
 """Seconds by which cycles may run ahead of that pace. One change of a service causes a handful
 of events, some for the bridge's own writes, and each of them should get a cycle at once."""
 
-ELECTION = 60.0
+SWARM_ELECTION_TIMEOUT = 60.0
 """Seconds for which a running command tolerates a swarm that does not answer. The managers need
 10 to 20 s to elect a leader."""
 
-LONGEST_PAUSE = 60.0
+MAX_ERROR_PAUSE = 60.0
 """Longest pause after a failed cycle, in seconds."""
 
-LONGEST_POSTPONEMENT = 30.0
+MAX_WRITE_POSTPONEMENT = 30.0
 """Most seconds between two full reads for the writes that need one, while many services wait."""
 
-SHORTEST_REUSE, LONGEST_REUSE = 60.0, 600.0
+MIN_FULL_DECISION_INTERVAL, MAX_FULL_DECISION_INTERVAL = 60.0, 600.0
 """Least and most seconds until everything is decided anew, as a precaution."""
 
-PRECAUTION_SHARE = 1 / 1000
+FULL_DECISION_TIME_SHARE = 1 / 1000
 """The share of the time that this precaution takes, within those limits."""
 
 
-def full_decision_pause(took: float) -> float:
+def full_decision_interval(took: float) -> float:
     """Return the seconds until everything is decided anew, given the seconds that it took."""
-    return min(max(took / PRECAUTION_SHARE, SHORTEST_REUSE), LONGEST_REUSE)
+    return min(
+        max(took / FULL_DECISION_TIME_SHARE, MIN_FULL_DECISION_INTERVAL), MAX_FULL_DECISION_INTERVAL
+    )
 
 
 def full_read_pause(took: float, waiting: int) -> float:
@@ -56,10 +58,10 @@ def full_read_pause(took: float, waiting: int) -> float:
         took: The duration of the latest full read, in seconds.
         waiting: The number of services that wait for ``max_in_flight``.
     """
-    return min(took * waiting, LONGEST_POSTPONEMENT)
+    return min(took * waiting, MAX_WRITE_POSTPONEMENT)
 
 
-class EventPace:
+class EventRateLimiter:
     """A rate limit for the cycles that events trigger; it only takes effect during a storm.
 
     A cycle sees everything that happened before it began, so no event is lost between two cycles.
@@ -76,14 +78,14 @@ class EventPace:
             now: Seconds on a monotonic clock.
             took: Duration of the latest cycle, in seconds; cycles take at most half of the time.
         """
-        pause = max(0.0, self._on_pace_at - EVENT_LEEWAY - now)
-        self._on_pace_at = max(self._on_pace_at, now) + max(EVENT_GAP, 2 * took)
+        pause = max(0.0, self._on_pace_at - EVENT_BURST_ALLOWANCE - now)
+        self._on_pace_at = max(self._on_pace_at, now) + max(EVENT_CYCLE_INTERVAL, 2 * took)
         return pause
 
 
-def pause_after_trouble(failures: int) -> float:
+def pause_after_error(failures: int) -> float:
     """Return the seconds before the next attempt, given the number of consecutive failures."""
-    return backoff_delay(failures, 1.0, LONGEST_PAUSE)
+    return backoff_delay(failures, 1.0, MAX_ERROR_PAUSE)
 
 
 def pause_after_cycle(
@@ -109,7 +111,12 @@ def pause_after_cycle(
     if plan.wake_at is not None:
         times.append(plan.wake_at)
     if not plan.finished:
-        times.append(now + ROLLING_LOOK)
+        times.append(now + ROLLOUT_POLL_INTERVAL)
     if left is not None:
         times.append(now + left)
     return max(0.0, min(times) - now)
+
+
+# Former names, which are released.
+EventPace = EventRateLimiter
+pause_after_trouble = pause_after_error

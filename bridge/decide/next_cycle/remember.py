@@ -6,18 +6,22 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.generations import generations_by_name, generations_of
-from bridge.decide.credentials.lifetimes import last_known_lives
-from bridge.decide.credentials.stage import vanished
-from bridge.decide.credentials.usable import with_generations
-from bridge.decide.inputs.resolve import Asked, resolved
-from bridge.decide.rollout.admitting.gates import FORGOTTEN_AFTER
-from bridge.decide.rollout.situations.jobs import job_events
-from bridge.decide.services.progress import on_trial, progress_of, watched
-from bridge.decide.services.trials import trials_of
-from bridge.decide.services.workers import runs_of
-from bridge.decide.versions.choose import second_look_of
-from bridge.decide.versions.target import Target, find_target
+from bridge.decide.credentials.generations import configured_source_generations, generations_by_name
+from bridge.decide.credentials.lifetimes import last_known_validity
+from bridge.decide.credentials.stage import first_missed_times
+from bridge.decide.credentials.usable import with_usable_generation
+from bridge.decide.inputs.resolve import Resolved, ensure_resolved
+from bridge.decide.rollout.admitting.gates import RESEND_COUNT_WINDOW
+from bridge.decide.rollout.situations.jobs import job_change_times
+from bridge.decide.services.progress import (
+    advance_task_observations,
+    candidate_version_ids,
+    progress_of,
+)
+from bridge.decide.services.trials import alias_trials_of
+from bridge.decide.services.workers import worker_exits_of
+from bridge.decide.versions.choose import pending_confirmation_of
+from bridge.decide.versions.target import SecretTarget, find_target
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import (
@@ -26,64 +30,70 @@ from bridge.model.cycle.actions import (
     RollService,
     TendGeneration,
     action_key,
-    concerns,
-    creates_secret,
+    affected_names,
+    is_create_secret_key,
 )
-from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, Watch
+from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, TaskWatch
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.source import Identity
 
-_PAUSES = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
+_FIRST_RETRY_DELAYS = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 """Seconds before an action's second try; the pause doubles after each further failure."""
 
 LONGEST_BACKOFF = 300.0
 
-LONGEST_IN_OUTAGE = 30.0
+MAX_ISSUE_BACKOFF_IN_OUTAGE = 30.0
 """Longest pause between two tries to issue; services may have lost their credential meanwhile."""
 
-AFTER_LEASES_LEFT = 6 * 3600.0
+BACKOFF_AFTER_ORPHANED_LEASES = 6 * 3600.0
 """Pause between two tries to issue, once each may leave a valid credential behind."""
 
 _OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
 
 
-def remember(
-    desired: Desired | Asked, memory: Memory, world: World, outcomes: Iterable[Outcome], now: float
+def next_memory(
+    desired: Desired | Resolved,
+    memory: Memory,
+    world: World,
+    outcomes: Iterable[Outcome],
+    now: float,
 ) -> Memory:
     """Return the memory for the next cycle: the facts that neither Vault nor the swarm stores."""
-    desired = resolved(desired, world).desired
+    desired = ensure_resolved(desired, world).desired
     context = Context(desired, world, memory, now)
     outcomes = tuple(outcomes)
     targets = [find_target(s, desired.instance, world, memory, now) for s in desired.secrets]
     generations = generations_by_name(context)
     targets = [
-        with_generations(t, generations_of(t, generations)) if t.secret.leased else t
+        with_usable_generation(t, configured_source_generations(t, generations))
+        if t.secret.leased
+        else t
         for t in targets
     ]
-    events = [event for version in context.mirrors for event in version.events]
-    events += job_events(context.swarm)
+    events = [event for version in context.own_versions for event in version.events]
+    events += job_change_times(context.swarm)
     return Memory(
-        seen=_current_first_seen(targets, memory, now),
-        watches=_watches(context),
-        verdicts=_verdicts(memory, outcomes),
+        seen=_current_version_first_seen(targets, memory, now),
+        watches=_task_observations(context),
+        verdicts=_content_verdicts(memory, outcomes),
         backoffs=_backoffs(memory, outcomes, now),
-        rolls=_rolls(memory, outcomes, now),
+        rolls=_recent_update_times(memory, outcomes, now),
         second_looks={
             t.secret.name: confirmation
             for t in targets
-            if (confirmation := second_look_of(t, memory, world.vault))
+            if (confirmation := pending_confirmation_of(t, memory, world.vault))
         },
-        vanished=vanished(context),
-        lives=last_known_lives(context),
-        dates=memory.all_since(events, now),
-        met=_undated_first_seen(context),
-        trials=trials_of(context),
+        vanished=first_missed_times(context),
+        lives=last_known_validity(context),
+        dates=memory.event_times(events, now),
+        met=_first_seen_times(context),
+        trials=alias_trials_of(context),
     )
 
 
-def _verdicts(memory: Memory, outcomes: Iterable[Outcome]) -> dict[str, Verdict]:
+def _content_verdicts(memory: Memory, outcomes: Iterable[Outcome]) -> dict[str, ContentVerdict]:
     """Return the verdicts on refused content, by secret name."""
     refused = {
         outcome.action.secret: outcome.verdict
@@ -98,23 +108,23 @@ def _backoffs(memory: Memory, outcomes: Iterable[Outcome], now: float) -> dict[s
     backoffs = {key: b for key, b in memory.backoffs.items() if b.until > now - LONGEST_BACKOFF}
     for outcome in outcomes:
         key = action_key(outcome.action)
-        if outcome.result in _PAUSES:
+        if outcome.result in _FIRST_RETRY_DELAYS:
             backoffs[key] = _backoff(outcome, backoffs.get(key), now)
         else:
             backoffs.pop(key, None)
         if isinstance(outcome.action, CreateSecret) and outcome.result == Result.DONE:
             # An earlier version that could not be mirrored would be reported as this one's error.
             earlier = (key for key, b in backoffs.items() if b.secrets == (outcome.action.secret,))
-            for stale_key in [key for key in earlier if creates_secret(key)]:
+            for stale_key in [key for key in earlier if is_create_secret_key(key)]:
                 del backoffs[stale_key]
     return backoffs
 
 
-def _rolls(
+def _recent_update_times(
     memory: Memory, outcomes: Iterable[Outcome], now: float
 ) -> dict[tuple[str, str], tuple[float, ...]]:
     """Return the last ten times at which each service was updated to each Docker secret."""
-    rolls = {k: times for k, times in memory.rolls.items() if times[-1] > now - FORGOTTEN_AFTER}
+    rolls = {k: times for k, times in memory.rolls.items() if times[-1] > now - RESEND_COUNT_WINDOW}
     for outcome in outcomes:
         if isinstance(outcome.action, RollService) and outcome.result == Result.DONE:
             for swap in outcome.action.swaps:
@@ -123,10 +133,10 @@ def _rolls(
     return rolls
 
 
-def _undated_first_seen(context: Context) -> Mapping[tuple[str, float], float]:
+def _first_seen_times(context: Context) -> Mapping[tuple[str, float], float]:
     """Return when this process first saw each version, lost task and update: ``Memory.met``."""
-    met_at = context.memory.met_at
-    undated = [(version.id, 0.0) for version in context.mirrors]
+    met_at = context.memory.first_observed_at
+    undated = [(version.id, 0.0) for version in context.own_versions]
     undated += [(task, 0.0) for task in context.swarm.lost_tasks]
     updates = [(service.id, service.update_started) for service in context.swarm.services]
     return {(owner, date): met_at(owner, context.now, date) for owner, date in (*undated, *updates)}
@@ -134,30 +144,32 @@ def _undated_first_seen(context: Context) -> Mapping[tuple[str, float], float]:
 
 def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     tries = before.tries + 1 if before else 1
-    pause = backoff_delay(tries, _PAUSES[outcome.result], LONGEST_BACKOFF)
+    pause = backoff_delay(tries, _FIRST_RETRY_DELAYS[outcome.result], LONGEST_BACKOFF)
     if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
         pause = min(pause, outcome.action.patience)  # a lease does not wait
     if isinstance(outcome.action, MintGeneration) and outcome.reason in _OUTAGES:
-        pause = min(pause, LONGEST_IN_OUTAGE)
+        pause = min(pause, MAX_ISSUE_BACKOFF_IN_OUTAGE)
     unknown = outcome.result == Result.UNKNOWN
-    passes = outcome.result != Result.FAILED or outcome.reason in _OUTAGES
-    secrets, service = concerns(outcome.action)
+    is_transient = outcome.result != Result.FAILED or outcome.reason in _OUTAGES
+    secrets, service = affected_names(outcome.action)
     backoff = Backoff(
         tries=tries,
         until=now + pause,
         message=outcome.message,
         reason=outcome.reason,
-        passes=passes,
+        passes=is_transient,
         unknown=unknown,
         secrets=secrets,
         service=service,
     )
     if isinstance(outcome.action, MintGeneration):
-        return _after_issue(backoff, outcome.action, before, now, lease_left=outcome.lease_left)
+        return _backoff_after_failed_issue(
+            backoff, outcome.action, before, now, lease_left=outcome.lease_left
+        )
     return backoff
 
 
-def _after_issue(
+def _backoff_after_failed_issue(
     backoff: Backoff,
     action: MintGeneration,
     before: Backoff | None,
@@ -180,13 +192,17 @@ def _after_issue(
     if lease_left and leases_left and not action.is_urgent:
         message = f"{backoff.message}; without `rotate`, it is tried only four times a day"
         return replace(
-            backoff, until=now + AFTER_LEASES_LEFT, message=message, passes=False, is_slowed=True
+            backoff,
+            until=now + BACKOFF_AFTER_ORPHANED_LEASES,
+            message=message,
+            passes=False,
+            is_slowed=True,
         )
     return backoff
 
 
-def _current_first_seen(
-    targets: Iterable[Target], memory: Memory, now: float
+def _current_version_first_seen(
+    targets: Iterable[SecretTarget], memory: Memory, now: float
 ) -> Mapping[str, tuple[Identity, float]]:
     first_seen: dict[str, tuple[Identity, float]] = {}
     for target in targets:
@@ -199,20 +215,30 @@ def _current_first_seen(
     return first_seen
 
 
-def _watches(context: Context) -> Mapping[str, Watch]:
+def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
     """Return the task history of each service that is on a version on trial."""
-    watches: dict[str, Watch] = {}
+    watches: dict[str, TaskWatch] = {}
     for service in context.swarm.services:
-        trial = on_trial(service, context.swarm, context.instance)
+        trial = candidate_version_ids(service, context.swarm, context.instance)
         before = context.memory.watches.get(service.id)
         if trial:
             tasks = context.swarm.tasks_by_service.get(service.id, ())
             expected = context.swarm.history_of(service).expected
-            progress = progress_of(service, tasks, trial, runs_of(service, context), expected)
-            watches[service.id] = watched(
+            progress = progress_of(
+                service, tasks, trial, worker_exits_of(service, context), expected
+            )
+            watches[service.id] = advance_task_observations(
                 service, progress, before, context.now, settings=context.rollout
             )
-        elif before and before.lost and context.swarm.rolling_to(context.instance, service.id):
+        elif (
+            before
+            and before.lost
+            and context.swarm.versions_rolling_to(context.instance, service.id)
+        ):
             # It was rolled back and awaits its verdict. A retry must not inherit its timeout.
             watches[service.id] = replace(before, wanted=frozenset())
     return watches
+
+
+# Former names, which are released.
+remember = next_memory

@@ -19,15 +19,15 @@ from bridge.model.cycle.actions import (
     Action,
     Annotate,
     CreateSecret,
+    CredentialStep,
     MintGeneration,
     NoteState,
     RemoveSecret,
     RollService,
     SwitchAlias,
-    Tend,
     TendGeneration,
 )
-from bridge.model.cycle.changes import Change, ChangeKind, Forecast, Move
+from bridge.model.cycle.changes import Change, ChangeKind, Forecast, PlannedMove
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -36,65 +36,74 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import (
     DockerSecret,
     StoredFile,
-    first_labels,
+    first_file_labels,
     part_labels,
     part_names,
 )
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
-from bridge.model.stored.requests import WISH, read_wishes
+from bridge.model.stored.requests import REQUEST_PREFIX, read_operator_requests
 from bridge.model.swarm.by_version import with_adopted_aliases
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
 from bridge.model.versions.labels import labels_of
-from bridge.model.versions.source import ONE_LIFE, Ending, Identity
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy
 
 _FORECAST_TTL = 10.0 * 365 * 86400
 """Lifetime of a simulated credential in seconds; so long that its expiry plays no part."""
 
-_REVOCATION_STEPS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.ROTATE, Tend.REVOKE_CERTIFICATE))
+_REVOCATION_STEPS = frozenset(
+    (
+        CredentialStep.SHORTEN,
+        CredentialStep.REVOKE,
+        CredentialStep.ROTATE,
+        CredentialStep.REVOKE_CERTIFICATE,
+    )
+)
 
-_REPLACING_A_TASK = 2.0
+_TASK_REPLACEMENT_SECONDS = 2.0
 """A guess at the seconds in which Swarm stops one task and starts another."""
 
-_WITHOUT_TASKS = 1.0
+_TASKLESS_UPDATE_SECONDS = 1.0
 """Seconds for which a service counts towards ``max_in_flight`` if no task is replaced."""
 
 _SecretAndService = tuple[str, str]
 """Names of a secret and of a service."""
 
 
-def foresee(desired: Desired, world: World, plan: Plan, memory: Memory, now: float) -> Forecast:
+def forecast_changes(
+    desired: Desired, world: World, plan: Plan, memory: Memory, now: float
+) -> Forecast:
     """Return the changes and holds that a plan leads to.
 
     Args:
         plan: The next cycle's plan for this world.
     """
-    world, plan = _after_adoptions(desired, world, plan, memory, now)
+    world, plan = _simulate_adoptions(desired, world, plan, memory, now)
     at_once = _without_limits(desired, len(world.swarm.services))
-    next_world = carried_out(desired.instance, world, plan, now)
-    next_world, next_plan = _after_requests(_without_waves(at_once), next_world, memory, now)
-    stuck = _stuck_behind_wave(at_once, next_world, memory, now)
-    changes = in_waves(_changes(plan, next_plan, world.swarm, stuck), desired)
+    next_world = simulate_plan(desired.instance, world, plan, now)
+    next_world, next_plan = _simulate_requests(_without_waves(at_once), next_world, memory, now)
+    stuck = _holds_behind_stuck_wave(at_once, next_world, memory, now)
+    changes = assign_waves(_changes(plan, next_plan, world.swarm, stuck), desired)
     rolled = {(name, c.service) for c in changes if c.service for name in c.secrets}
     created = {name for c in changes if c.kind == ChangeKind.CREATE for name in c.secrets}
-    holds = tuple(_holds(plan, next_plan, stuck, rolled))
+    holds = tuple(_remaining_holds(plan, next_plan, stuck, rolled))
     reported = rolled | {(hold.secret, hold.service) for hold in holds}
     return Forecast(
         changes=changes,
         holds=holds,
         under_way=tuple(_services_in_state(State.ROLLING, next_plan.conditions, reported)),
         failed=tuple(_services_in_state(State.DEGRADED, next_plan.conditions, reported)),
-        waiting=tuple(_waiting(next_plan.conditions, reported, created)),
-        notices=(*plan.notices, *_held_without_hold(plan)),
+        waiting=tuple(_waiting_conditions(next_plan.conditions, reported, created)),
+        notices=(*plan.notices, *_notices_for_held_secrets(plan)),
         conditions=plan.conditions,
-        duration=_duration(changes, world.swarm, desired.rollout),
+        duration=_estimated_duration(changes, world.swarm, desired.rollout),
     )
 
 
-def _after_adoptions(
+def _simulate_adoptions(
     desired: Desired, world: World, plan: Plan, memory: Memory, now: float
 ) -> tuple[World, Plan]:
     """Return the world in which a plan's adoptions are done, and the plan for it.
@@ -104,16 +113,16 @@ def _after_adoptions(
     adoptions = []
     for chain in plan.chains:
         answer = chain[-1]
-        if isinstance(answer, NoteState) and world.swarm.being_adopted(answer.secret):
+        if isinstance(answer, NoteState) and world.swarm.ids_being_adopted(answer.secret):
             adoptions.append(chain)
     if not adoptions:
         return world, plan
-    adopted = carried_out(desired.instance, world, replace(plan, chains=tuple(adoptions)), now)
+    adopted = simulate_plan(desired.instance, world, replace(plan, chains=tuple(adoptions)), now)
     adopted = replace(adopted, swarm=with_adopted_aliases(adopted.swarm))
     return adopted, decide(desired, adopted, memory, now)
 
 
-def _after_requests(
+def _simulate_requests(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> tuple[World, Plan]:
     """Return the world in which operators' requests are completed, and the plan for it.
@@ -125,7 +134,7 @@ def _after_requests(
     answers = tuple(c for c in next_plan.chains if any(isinstance(a, NoteState) for a in c))
     if not answers:
         return world, next_plan
-    answered = carried_out(desired.instance, world, replace(next_plan, chains=answers), now)
+    answered = simulate_plan(desired.instance, world, replace(next_plan, chains=answers), now)
     return answered, decide(desired, answered, memory, now)
 
 
@@ -140,7 +149,7 @@ def _without_waves(desired: Desired) -> Desired:
     return replace(desired, rollout=replace(desired.rollout, waves=()), secrets=secrets)
 
 
-def _stuck_behind_wave(
+def _holds_behind_stuck_wave(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> Mapping[_SecretAndService, Hold]:
     """Return the holds of services behind an earlier wave that needs an operator."""
@@ -153,10 +162,10 @@ def _stuck_behind_wave(
 # --- the duration ---------------------------------------------------------------------------------
 
 
-def _duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> float:
+def _estimated_duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> float:
     """Estimate the seconds until all rollouts have baked, if none fails or is held."""
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
-    places = rollout.most_in_flight(len(rolls))
+    places = rollout.max_services_in_flight(len(rolls))
     waves = grouped((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
     duration = 0.0
     for services in waves.values():
@@ -167,7 +176,7 @@ def _duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> 
             settled_at = free_at[0] + _update_duration(service)
             heapq.heapreplace(free_at, settled_at)
             # Swarm's monitor period is the first part of the bake.
-            bake = rollout.bake_for(service.unhealthy_after)
+            bake = rollout.bake_and_proof_seconds(service.unhealthy_after)
             baked_at = max(baked_at, settled_at + max(0.0, bake - service.monitor))
         duration += baked_at
     return duration
@@ -176,19 +185,19 @@ def _duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> 
 def _update_duration(service: Service) -> float:
     """Estimate for how long an update counts towards ``max_in_flight``."""
     if service.is_job or not service.desired_tasks:
-        return _WITHOUT_TASKS
+        return _TASKLESS_UPDATE_SECONDS
     latest = service.update_completed - service.update_started
     if service.update == UpdateState.COMPLETED and latest >= service.monitor:
         return latest  # a shorter one has replaced no task
     # Swarm's default is one task at a time.
     tasks = service.desired_tasks
-    return tasks * _REPLACING_A_TASK + (tasks - 1) * service.delay + service.monitor
+    return tasks * _TASK_REPLACEMENT_SECONDS + (tasks - 1) * service.delay + service.monitor
 
 
 # --- simulating a plan ----------------------------------------------------------------------------
 
 
-def carried_out(instance: str, world: World, plan: Plan, now: float) -> World:
+def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
     """Return the world after a plan's Docker secrets are created and its labels are written.
 
     Services stay unchanged, so that the next decision shows their updates.
@@ -199,20 +208,22 @@ def carried_out(instance: str, world: World, plan: Plan, now: float) -> World:
     for action in (action for chain in plan.chains for action in chain):
         match action:
             case CreateSecret():
-                secrets |= _with_parts(action, _created_secret(action, now))
+                secrets |= _simulated_file_secrets(action, _created_secret(action, now))
             case MintGeneration():
                 issued = _issued_secret(instance, action, vault, now)
-                secrets |= _with_parts(action, issued)
-                vault = _with_life(vault, action, issued, now)
+                secrets |= _simulated_file_secrets(action, issued)
+                vault = _with_valid_generation(vault, action, issued, now)
             case Annotate() if action.secret_id in secrets:
                 annotated = secrets[action.secret_id]
                 kept = {k: v for k, v in annotated.labels.items() if k not in action.drop}
                 secrets[annotated.id] = replace(annotated, labels={**kept, **action.put})
             case NoteState():
                 requests = {
-                    n: request for n, request in requests.items() if f"{WISH}{n}" not in action.drop
+                    n: request
+                    for n, request in requests.items()
+                    if f"{REQUEST_PREFIX}{n}" not in action.drop
                 }
-                requests |= read_wishes(action.put)
+                requests |= read_operator_requests(action.put)
                 has_state = has_state or not action.secret
             case _:
                 pass
@@ -222,7 +233,7 @@ def carried_out(instance: str, world: World, plan: Plan, now: float) -> World:
     return World(vault, next_swarm)
 
 
-def _with_parts(
+def _simulated_file_secrets(
     action: CreateSecret | MintGeneration, first: DockerSecret
 ) -> dict[str, DockerSecret]:
     files = list(action.content.by_file)
@@ -232,7 +243,7 @@ def _with_parts(
         replace(first, id=part.id, name=part.name, labels=part_labels(first.labels, file))
         for file, part in parts.items()
     ]
-    secrets.append(replace(first, labels=first_labels(first.labels, files[0], parts)))
+    secrets.append(replace(first, labels=first_file_labels(first.labels, files[0], parts)))
     return {secret.id: secret for secret in secrets}
 
 
@@ -251,33 +262,35 @@ def _issued_secret(
     document = vault.paths.get(source)
     if isinstance(document, StaticDocument) and not action.rotate and action.role in document.roles:
         issued_at = document.roles[action.role].rotated
-    labels = _labels(instance, action, issued_at)
+    labels = _simulated_generation_labels(instance, action, issued_at)
     ready = now - 2 * source.delay  # so that the rollouts which follow are forecast too
     return DockerSecret(f"planned {action.docker_name}", action.docker_name, ready, labels)
 
 
-def _labels(instance: str, action: MintGeneration, issued_at: str) -> dict[str, str]:
+def _simulated_generation_labels(
+    instance: str, action: MintGeneration, issued_at: str
+) -> dict[str, str]:
     """Return the labels of a simulated generation, with a made-up lease and accessor."""
     source = action.source
-    identity = Identity(source, ONE_LIFE, action.version, issued_at)
+    identity = Identity(source, ROLE_PATH_CREATED, action.version, issued_at)
     credential_labels = lease_labels("", "", action.role)
     if source.has_lease:
         credential_labels = lease_labels(
             f"{source.lease_prefix}planned", "planned", source.role_name
         )
-    elif source.ending == Ending.EXPIRY:
+    elif source.ending == InvalidatedBy.EXPIRY:
         credential_labels = certificate_labels(
-            source.role_name, "planned", moment(issued_at) + _FORECAST_TTL, ""
+            source.role_name, "planned", parse_seconds(issued_at) + _FORECAST_TTL, ""
         )
     non_empty = {key: value for key, value in credential_labels.items() if value}
     return {**labels_of(instance, action.secret, identity), **non_empty, **action.labels}
 
 
-def _with_life(
+def _with_valid_generation(
     vault: VaultView, action: MintGeneration, issued: DockerSecret, now: float
 ) -> VaultView:
     """Return the view of Vault in which a simulated generation is valid."""
-    if action.source.ending != Ending.ROTATION:
+    if action.source.ending != InvalidatedBy.ROTATION:
         life = Life(started=now, ends=now + _FORECAST_TTL, granted=_FORECAST_TTL, renewed=False)
         custody = replace(life, renewed=True, period=_FORECAST_TTL)
         generations = {**vault.generations, issued.id: GenerationView(now, life, custody)}
@@ -303,7 +316,10 @@ def _changes(
     """
     actions = [action for chain in plan.chains for action in chain]
     yield from _creations(actions)
-    begun, later = _rolls(actions), _rolls(action for chain in next_plan.chains for action in chain)
+    begun, later = (
+        _updates_by_service(actions),
+        _updates_by_service(action for chain in next_plan.chains for action in chain),
+    )
     asked_by = {(c.name, s.name): s.asked_by for c in next_plan.conditions for s in c.services}
     for service_id in begun | later:
         roll = _merged_roll(begun.get(service_id), later.get(service_id), stuck)
@@ -316,7 +332,7 @@ def _changes(
             yield _secret_change(ChangeKind.REMOVE, action.why, action)
 
 
-def in_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, ...]:
+def assign_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, ...]:
     """Return the changes with each rollout in its wave, numbered as in the configuration.
 
     A service whose secrets have different wave orders is in the earliest of its waves.
@@ -349,7 +365,7 @@ def _display_order(change: Change) -> tuple[int, int]:
     return 1, change.wave
 
 
-def _rolls(actions: Iterable[Action]) -> dict[str, RollService]:
+def _updates_by_service(actions: Iterable[Action]) -> dict[str, RollService]:
     return {action.service_id: action for action in actions if isinstance(action, RollService)}
 
 
@@ -411,7 +427,7 @@ def _roll_change(
         service=name,
         stack=service.stack if service else "",
         moves=tuple(
-            Move(s.secret, s.from_name, s.to_name, s.summary, asked_by[s.secret, name])
+            PlannedMove(s.secret, s.from_name, s.to_name, s.summary, asked_by[s.secret, name])
             for s in swaps
         ),
         now=now,
@@ -451,7 +467,7 @@ def _secret_change(kind: ChangeKind, summary: str, action: TendGeneration | Remo
     )
 
 
-def _holds(
+def _remaining_holds(
     plan: Plan,
     next_plan: Plan,
     stuck: Mapping[_SecretAndService, Hold],
@@ -480,7 +496,7 @@ def _services_in_state(
                 yield condition.name, service
 
 
-def _held_without_hold(plan: Plan) -> Iterator[Hold]:
+def _notices_for_held_secrets(plan: Plan) -> Iterator[Hold]:
     """Yield a notice for each held secret that has no held change, such as an unmapped one.
 
     Otherwise it would be listed as up to date.
@@ -491,7 +507,7 @@ def _held_without_hold(plan: Plan) -> Iterator[Hold]:
             yield Hold(secret=condition.name, reason=condition.reason, message=condition.message)
 
 
-def _waiting(
+def _waiting_conditions(
     conditions: Iterable[Condition], reported: set[tuple[str, str]], created: set[str]
 ) -> Iterator[Condition]:
     names = {name for name, _ in reported} | created
@@ -505,8 +521,15 @@ def _waiting(
             yield condition
 
 
-def is_change(action: Action) -> bool:
+def is_shown_as_change(action: Action) -> bool:
     """Return whether an action is shown as a change; label writes and renewals are not."""
     if isinstance(action, TendGeneration):
         return action.step in _REVOCATION_STEPS
     return isinstance(action, CreateSecret | MintGeneration | RollService | RemoveSecret)
+
+
+# Former names, which are released.
+foresee = forecast_changes
+carried_out = simulate_plan
+in_waves = assign_waves
+is_change = is_shown_as_change

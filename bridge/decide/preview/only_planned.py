@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from bridge.decide.preview.forecast import is_change
+from bridge.decide.preview.forecast import is_shown_as_change
 from bridge.model.cycle.actions import (
     Action,
     Chain,
@@ -27,7 +27,7 @@ from bridge.model.cycle.actions import (
     SwitchAlias,
     TendGeneration,
     WakeUpdater,
-    concerns,
+    affected_names,
 )
 from bridge.model.cycle.changes import ChangeKind
 from bridge.model.cycle.conditions import Condition, Hold
@@ -40,24 +40,28 @@ from bridge.model.vault.view import Unusable
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 
-_MESSAGE = "it is not part of the plan that is carried out"
+_NOT_IN_PLAN_MESSAGE = "it is not part of the plan that is carried out"
 
 
-def as_reviewed(world: World, plan: Plan, reviewed: PlanFile) -> World:
+def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) -> World:
     """Return the world without the unreviewed versions that a plan would mirror."""
     hidden: dict[Source, Document | Unreadable] = {}
     for action in (action for chain in plan.chains for action in chain):
         if isinstance(action, CreateSecret | MintGeneration):
             created = action if isinstance(action, MintGeneration) else action.identity
             if not _is_allowed(action, world.swarm, reviewed, ()):
-                unusable = Unusable(Reason.NOT_IN_PLAN, _MESSAGE, version=created.version)
+                unusable = Unusable(
+                    Reason.NOT_IN_PLAN, _NOT_IN_PLAN_MESSAGE, version=created.version
+                )
                 hidden[created.source] = unusable
     if not hidden:
         return world
     return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **hidden}))
 
 
-def only_planned(plan: Plan, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]) -> Plan:
+def only_reviewed_changes(
+    plan: Plan, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]
+) -> Plan:
     """Return the reviewed part of a plan; the rest is held.
 
     Args:
@@ -72,7 +76,7 @@ def only_planned(plan: Plan, swarm: SwarmView, reviewed: PlanFile, begun: Collec
             dropped.append(chain)
     if not dropped:
         return plan
-    holds = tuple(hold for chain in dropped for hold in _holds(chain))
+    holds = tuple(hold for chain in dropped for hold in _not_in_plan_holds(chain))
     held = {(hold.secret, hold.service) for hold in holds}
     conditions = tuple(_with_holds(condition, held) for condition in plan.conditions)
     # The hold of a dropped switch would claim that the switch comes by itself.
@@ -112,7 +116,7 @@ def _is_allowed(
         case RemoveSecret():
             planned = reviewed.by_name.get((ChangeKind.REMOVE, action.docker_name))
             return planned is not None and planned.id == action.secret_id
-        case TendGeneration() if is_change(action):
+        case TendGeneration() if is_shown_as_change(action):
             return (ChangeKind.END, action.docker_name) in reviewed.by_name
         case _:
             return True
@@ -143,20 +147,23 @@ def _may_roll(
     return moves <= set(planned.moves) and (action.service_id in begun or index == planned.index)
 
 
-def _holds(chain: Chain) -> Iterator[Hold]:
+def _not_in_plan_holds(chain: Chain) -> Iterator[Hold]:
     """Yield the holds for a dropped chain; removals and revocations are dropped silently."""
     for action in chain:
         if isinstance(action, CreateSecret | MintGeneration | RollService | SwitchAlias):
-            names, service = concerns(action)
+            names, service = affected_names(action)
             for name in names:
                 yield Hold(
-                    secret=name, service=service, reason=Reason.NOT_IN_PLAN, message=_MESSAGE
+                    secret=name,
+                    service=service,
+                    reason=Reason.NOT_IN_PLAN,
+                    message=_NOT_IN_PLAN_MESSAGE,
                 )
 
 
 def _with_holds(condition: Condition, held: Collection[tuple[str, str]]) -> Condition:
     services = tuple(
-        replace(service, state=State.HELD, reason=Reason.NOT_IN_PLAN, message=_MESSAGE)
+        replace(service, state=State.HELD, reason=Reason.NOT_IN_PLAN, message=_NOT_IN_PLAN_MESSAGE)
         if (condition.name, service.name) in held
         else service
         for service in condition.services
@@ -171,5 +178,10 @@ def _with_holds(condition: Condition, held: Collection[tuple[str, str]]) -> Cond
         services=services,
         state=State.HELD,
         reason=Reason.NOT_IN_PLAN,
-        message=_MESSAGE,
+        message=_NOT_IN_PLAN_MESSAGE,
     )
+
+
+# Former names, which are released.
+as_reviewed = without_unreviewed_versions
+only_planned = only_reviewed_changes

@@ -24,7 +24,7 @@ A few rules look beyond a group:
 - many missing paths or leases; an adoption; an update of the bridge's own service; an object that
   is not understood: Everything is decided for as long as it lasts.
 
-The view by version (``observe/swarm/by_group.py``) and the status in Vault are renewed by the same
-groups. A change of one service renews the status of a shared secret, but not that of its other
+The view by version (``observe/swarm/derived_view.py``) and the status in Vault are renewed by the
+same groups. A change of one service renews the status of a shared secret, but not that of its other
 services' secrets.
 """

@@ -2,10 +2,10 @@
 
 A change is of one of three kinds:
 
-- A Docker secret, service, task or configured secret has changed. ``Links`` follows those.
+- A Docker secret, service, task or configured secret has changed. ``LinkIndex`` follows those.
 - Another input about one secret or object has changed, such as its pause or its path in Vault.
-  ``changed_inputs`` yields its key, and all that is linked to that key is decided again.
-- Anything else has changed, such as a node or a setting. Then ``changes_everything`` is true.
+  ``changed_input_keys`` yields its key, and all that is linked to that key is decided again.
+- Anything else has changed, such as a node or a setting. Then ``needs_full_decision`` is true.
 
 A new field of ``SwarmView`` or ``Desired`` is of the last kind, which is slow but safe.
 """
@@ -16,30 +16,30 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.model.configuration.window import opening_of
+from bridge.model.configuration.window import next_window_opening
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.swarm.links import Key, changed_keys, docker_name_key, secret_key
 from bridge.model.swarm.view import SwarmView
 
 
-def changes_everything(before: Context, after: Context) -> bool:
+def needs_full_decision(before: Context, after: Context) -> bool:
     """Return whether an input has changed that may concern any secret."""
     if after.now < before.now:
         return True  # a deadline that had passed may lie ahead again
     if replace(before.desired, secrets=()) != replace(after.desired, secrets=()):
         return True  # a setting
-    if _shared_state(before.swarm) != _shared_state(after.swarm):
+    if _state_affecting_all_secrets(before.swarm) != _state_affecting_all_secrets(after.swarm):
         return True
-    if before.swarm.part_of != after.swarm.part_of:
+    if before.swarm.whole_view != after.swarm.whole_view:
         return True  # the comparison of two views leaves this field out
-    return _shared_holds(before) != _shared_holds(after)
+    return _holds_affecting_all_secrets(before) != _holds_affecting_all_secrets(after)
 
 
-def _shared_state(swarm: SwarmView) -> SwarmView:
+def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
     """Return a view without the fields that are known not to concern all secrets."""
     return replace(
         swarm,
-        # ``Links`` follows these.
+        # ``LinkIndex`` follows these.
         secrets=(),
         services=(),
         tasks=(),
@@ -55,7 +55,7 @@ def _shared_state(swarm: SwarmView) -> SwarmView:
         standing_in_files=frozenset(),
         needed_files=frozenset(),
         unclear=frozenset(),
-        # ``_shared_holds`` has the only part of this that a rule reads.
+        # ``_holds_affecting_all_secrets`` has the only part of this that a rule reads.
         audit=None,
         # No reused result depends on these.
         as_of=0.0,
@@ -65,17 +65,17 @@ def _shared_state(swarm: SwarmView) -> SwarmView:
     )
 
 
-def _shared_holds(context: Context) -> tuple[object, ...]:
+def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
     """Return the global pause, the hold for unwritable evidence, and the next window."""
     audit = context.swarm.audit
     return (
         context.swarm.pauses.get(""),
         audit.trouble if audit and audit.holds else None,
-        opening_of(context.rollout.windows, context.now),
+        next_window_opening(context.rollout.windows, context.now),
     )
 
 
-def changed_inputs(before: Context, after: Context) -> Iterator[Key]:
+def changed_input_keys(before: Context, after: Context) -> Iterator[Key]:
     """Yield the keys of the secrets and objects whose own inputs have changed."""
     yield from _changed_in_swarm(before.swarm, after.swarm)
     yield from _changed_in_vault(before, after)
@@ -107,7 +107,7 @@ def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
     yield from changed_keys(before.vault.generations, after.vault.generations)
     yield from changed_keys(before.world.refused_logins, after.world.refused_logins)
     if before.vault.former_roles != after.vault.former_roles:
-        yield from (version.id for version in after.mirrors if version.leased)
+        yield from (version.id for version in after.own_versions if version.leased)
     sources = changed_keys(before.vault.paths, after.vault.paths)
     if not sources:
         return

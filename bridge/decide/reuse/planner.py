@@ -14,72 +14,79 @@ from math import inf
 from typing import TypeVar
 
 from bridge.decide.context import Context
-from bridge.decide.cycle import Decided, decide_in_steps
-from bridge.decide.inputs.resolve import Asked
-from bridge.decide.next_cycle.remember import remember
-from bridge.decide.reuse.inputs import changed_inputs, changes_everything
+from bridge.decide.cycle import PlanWithSteps, decide_with_steps
+from bridge.decide.inputs.resolve import Resolved
+from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
 from bridge.decide.reuse.results import (
     SecretResult,
-    ServiceTimes,
-    completed,
-    concerns_whole_swarm,
-    results_of,
-    service_times,
+    ServiceDeadlines,
+    complete_shared_result,
+    depends_on_whole_swarm,
+    results_by_secret,
+    service_deadlines,
 )
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, concerns
+from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, affected_names
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, only_mirrors
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.swarm.links import Group, Key, Links, secret_key, service_key
+from bridge.model.swarm.links import Key, LinkedObjects, LinkIndex, secret_key, service_key
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")
 
-_SAMPLE = 3
+_SAMPLE_FACTOR = 3
 """By which factor a group is enlarged, to see that few of all secrets are missing."""
 
-_Place = tuple[tuple[int, ...], float, str]
+_QueuePosition = tuple[tuple[int, ...], float, str]
 """A waiting service's rank, its position in the configuration, and its name."""
 
 
-class Planner:
-    """``decide`` and ``remember`` for successive cycles, at a cost that follows the changes.
+class IncrementalPlanner:
+    """``decide`` and ``next_memory`` for successive cycles, at a cost that follows the changes.
 
     It does no I/O, and losing its state only costs time.
 
     Attributes:
-        decided: How many secrets the latest plan was decided for; the others' results were reused.
+        decided_count: How many secrets the latest plan was decided for; the others' results were
+            reused.
     """
 
     def __init__(self) -> None:
-        self.decided = 0
-        self._links = Links()
+        self.decided_count = 0
+        self._links = LinkIndex()
         self._inputs: Context | None = None
         self._is_reusable = False
         self._plan = Plan(chains=(), holds=(), conditions=())
         self._results: dict[str, SecretResult] = {}
-        self._times: dict[str, ServiceTimes] = {}
+        self._times: dict[str, ServiceDeadlines] = {}
         self._rollouts: dict[str, RolloutStatus] = {}
-        self._queue: dict[str, _Place] = {}
+        self._queue: dict[str, _QueuePosition] = {}
         self._positions: dict[str, int] = {}
-        self._unsteady: set[Key] = set()
-        self._unremembered: set[Key] | None = None
+        self._keys_to_decide_again: set[Key] = set()
+        self._keys_to_remember: set[Key] | None = None
 
     @property
-    def waiting(self) -> int:
+    def queued_service_count(self) -> int:
         """The number of services that wait only for ``max_in_flight``."""
         return len(self._queue)
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Make the next decision one about everything."""
         self._inputs = None
 
     def decide(
-        self, resolved: Asked, world: World, memory: Memory, now: float, *, postpones: bool = False
+        self,
+        resolved: Resolved,
+        world: World,
+        memory: Memory,
+        now: float,
+        *,
+        postpones: bool = False,
     ) -> Plan:
         """Return the plan of a cycle.
 
@@ -89,49 +96,58 @@ class Planner:
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
-        keys = self._follow(inputs)
-        if before is None or changes_everything(before, inputs):
+        keys = self._index_inputs(inputs)
+        if before is None or needs_full_decision(before, inputs):
             self._decide_all(resolved, inputs)
         else:
-            keys.update(changed_inputs(before, inputs), self._due_keys(before, inputs, postpones))
+            keys.update(
+                changed_input_keys(before, inputs), self._due_keys(before, inputs, postpones)
+            )
             self._decide_group(keys, resolved, inputs)
         if self._is_reusable:
             self._inputs = inputs
         return self._plan
 
-    def remember(
-        self, resolved: Asked, memory: Memory, world: World, outcomes: Iterable[Outcome], now: float
+    def next_memory(
+        self,
+        resolved: Resolved,
+        memory: Memory,
+        world: World,
+        outcomes: Iterable[Outcome],
+        now: float,
     ) -> Memory:
         """Return the memory for the next cycle, given the inputs of the latest decision."""
-        keys, self._unremembered = self._unremembered, set()
+        keys, self._keys_to_remember = self._keys_to_remember, set()
         if keys is None:
-            return remember(resolved, memory, world, outcomes, now)
+            return next_memory(resolved, memory, world, outcomes, now)
         outcomes = tuple(outcomes)
         if not (keys or outcomes):
             return memory
         group = self._group_of(keys)
-        part, part_world = _part_of(resolved, world, group)
-        return _with_others(remember(part, memory, part_world, outcomes, now), memory, group)
+        part, part_world = _inputs_of_group(resolved, world, group)
+        return _merge_group_memory(
+            next_memory(part, memory, part_world, outcomes, now), memory, group
+        )
 
-    def basis_of(self, chains: Iterable[Chain]) -> set[str]:
+    def input_ids_of(self, chains: Iterable[Chain]) -> set[str]:
         """Return the ids of the services and Docker secrets from which chains were decided."""
         return self._group_of(_keys_of(chains)).ids
 
     # --- what to decide ---------------------------------------------------------------------------
 
-    def _follow(self, inputs: Context) -> set[Key]:
+    def _index_inputs(self, inputs: Context) -> set[Key]:
         """Index the inputs; return the keys of the objects that have changed."""
-        keys = self._links.follow_configuration(inputs.desired.secrets)
+        keys = self._links.index_configuration(inputs.desired.secrets)
         if keys:
             listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
             self._positions = {name: index for index, name in enumerate(dict.fromkeys(listed))}
             keys.update(map(service_key, self._queue))  # their order may be another now
-        return keys | self._links.follow_swarm(inputs.swarm)
+        return keys | self._links.index_swarm(inputs.swarm)
 
     def _due_keys(self, before: Context, inputs: Context, postpones: bool) -> Iterator[Key]:
         """Yield the keys that must be decided even though their objects have not changed."""
         swarm, now = inputs.swarm, inputs.now
-        yield from self._unsteady
+        yield from self._keys_to_decide_again
         for name, result in self._results.items():
             if result.valid_until <= now or (result.postponed and not postpones):
                 yield secret_key(name)
@@ -148,13 +164,13 @@ class Planner:
             missing = (h for h in self._plan.holds if h.reason == Reason.SERVICE_MISSING)
             yield from (secret_key(hold.secret) for hold in missing)
 
-    def _group_of(self, keys: Iterable[Key]) -> Group:
+    def _group_of(self, keys: Iterable[Key]) -> LinkedObjects:
         return self._links.group_of(keys, self._is_at_rest)
 
     def _is_at_rest(self, secret: str) -> bool:
         return secret in self._results and self._results[secret].is_at_rest
 
-    def _with_running_users(self, group: Group) -> Group:
+    def _with_one_running_service(self, group: LinkedObjects) -> LinkedObjects:
         """Add a service that runs each shared secret, since those of the group may not."""
         own = group.services
         running = set()
@@ -166,47 +182,49 @@ class Planner:
                     break
         return group | self._group_of(map(service_key, running)) if running else group
 
-    def _with_next_in_turn(self, group: Group, inputs: Context) -> Group:
+    def _with_next_queued_services(self, group: LinkedObjects, inputs: Context) -> LinkedObjects:
         """Add one more waiting service than there are places, so all later ones go on waiting."""
         changed = group.services
-        places = (place for name, place in self._queue.items() if name not in changed)
-        first = heapq.nsmallest(inputs.rollout.max_in_flight + 1, places)
+        positions = (position for name, position in self._queue.items() if name not in changed)
+        first = heapq.nsmallest(inputs.rollout.max_in_flight + 1, positions)
         if not first:
             return group
         return group | self._group_of(service_key(name) for *_, name in first)
 
     # --- deciding ---------------------------------------------------------------------------------
 
-    def _decide_all(self, resolved: Asked, inputs: Context) -> None:
+    def _decide_all(self, resolved: Resolved, inputs: Context) -> None:
         self._results.clear()
         self._times.clear()
         self._rollouts.clear()
         self._queue.clear()
-        self._unremembered = None
-        decided = decide_in_steps(resolved, inputs.world, inputs.memory, inputs.now)
-        self._plan, self.decided = decided.plan, len(resolved.desired.secrets)
-        self._is_reusable = not concerns_whole_swarm(decided)
+        self._keys_to_remember = None
+        decided = decide_with_steps(resolved, inputs.world, inputs.memory, inputs.now)
+        self._plan, self.decided_count = decided.plan, len(resolved.desired.secrets)
+        self._is_reusable = not depends_on_whole_swarm(decided)
         if self._is_reusable:
-            self._keep(decided, results_of(decided))
+            self._cache_results(decided, results_by_secret(decided))
 
-    def _decide_group(self, keys: set[Key], resolved: Asked, inputs: Context) -> None:
+    def _decide_group(self, keys: set[Key], resolved: Resolved, inputs: Context) -> None:
         if not keys:
-            self.decided = 0
+            self.decided_count = 0
             return
-        group = self._with_running_users(self._with_next_in_turn(self._group_of(keys), inputs))
-        decided = _decide_part(resolved, inputs, group)
+        group = self._with_one_running_service(
+            self._with_next_queued_services(self._group_of(keys), inputs)
+        )
+        decided = _decide_for_group(resolved, inputs, group)
         if decided.credentials.frozen:
             # Half of these secrets are missing in Vault. If fewer than half of a larger group are,
             # that is true of all secrets too.
-            sample = resolved.desired.secrets[: _SAMPLE * len(decided.versions.targets)]
+            sample = resolved.desired.secrets[: _SAMPLE_FACTOR * len(decided.versions.targets)]
             group = self._group_of((*group.keys, *(secret_key(s.name) for s in sample)))
-            decided = _decide_part(resolved, inputs, group)
-        if concerns_whole_swarm(decided):
+            decided = _decide_for_group(resolved, inputs, group)
+        if depends_on_whole_swarm(decided):
             self._decide_all(resolved, inputs)
             return
 
-        results = results_of(decided)
-        if disturbed := self._complete_shared(results, group):
+        results = results_by_secret(decided)
+        if disturbed := self._complete_shared_results(results, group):
             self._decide_group(keys.union(map(secret_key, disturbed)), resolved, inputs)
             return
 
@@ -217,40 +235,48 @@ class Planner:
             self._rollouts.pop(name, None)
             self._queue.pop(name, None)
         reused = list(self._results.values())
-        self._keep(decided, results)
-        if self._unremembered is not None:
-            self._unremembered |= group.keys
-        self.decided = len(decided.versions.targets)
-        self._plan = self._joined(decided.plan, reused, inputs)
+        self._cache_results(decided, results)
+        if self._keys_to_remember is not None:
+            self._keys_to_remember |= group.keys
+        self.decided_count = len(decided.versions.targets)
+        self._plan = self._merge_with_cached_results(decided.plan, reused, inputs)
 
-    def _complete_shared(self, results: dict[str, SecretResult], group: Group) -> list[str]:
+    def _complete_shared_results(
+        self, results: dict[str, SecretResult], group: LinkedObjects
+    ) -> list[str]:
         """Complete the results of the shared secrets; name those that are no longer at rest."""
         disturbed = []
         for name in group.shared_secrets:
-            if result := completed(results[name], self._results[name], group.services):
+            if result := complete_shared_result(results[name], self._results[name], group.services):
                 results[name] = result
             else:
                 disturbed.append(name)
         return disturbed
 
-    def _keep(self, decided: Decided, results: dict[str, SecretResult]) -> None:
+    def _cache_results(self, decided: PlanWithSteps, results: dict[str, SecretResult]) -> None:
         self._results.update(results)
-        self._times.update(service_times(decided))
+        self._times.update(service_deadlines(decided))
         self._rollouts.update(decided.plan.rollouts)
         for users in decided.services.users.values():
             for rollout in users:
-                if rollout.queued is not None:
+                if rollout.queue_position is not None:
                     name = rollout.service.name
-                    self._queue[name] = (rollout.queued, self._positions.get(name, inf), name)
+                    self._queue[name] = (
+                        rollout.queue_position,
+                        self._positions.get(name, inf),
+                        name,
+                    )
         # An update that names no secret must be decided again, too.
-        self._unsteady = set(_service_ids(decided.plan.chains))
+        self._keys_to_decide_again = set(_service_ids(decided.plan.chains))
 
-    def _joined(self, plan: Plan, reused: Sequence[SecretResult], inputs: Context) -> Plan:
+    def _merge_with_cached_results(
+        self, plan: Plan, reused: Sequence[SecretResult], inputs: Context
+    ) -> Plan:
         """Return the plan of a group, completed with the results of all other secrets."""
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
         reports = _reports_of((*configured, *results.values()))
-        plan = _with_reused(plan, reused, self._times.values())
+        plan = _with_cached_results(plan, reused, self._times.values())
         return replace(
             plan,
             chains=(*filterfalse(only_mirrors, plan.chains), *reports.chains),
@@ -281,8 +307,8 @@ def _reports_of(results: Iterable[SecretResult]) -> Plan:
     )
 
 
-def _with_reused(
-    plan: Plan, reused: Iterable[SecretResult], services: Iterable[ServiceTimes]
+def _with_cached_results(
+    plan: Plan, reused: Iterable[SecretResult], services: Iterable[ServiceDeadlines]
 ) -> Plan:
     """Return a plan with the postponed chains, the deadlines and the states of further secrets."""
     chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
@@ -303,22 +329,24 @@ def _with_reused(
     )
 
 
-def _decide_part(resolved: Asked, inputs: Context, group: Group) -> Decided:
-    part, world = _part_of(resolved, inputs.world, group)
-    return decide_in_steps(part, world, inputs.memory, inputs.now)
+def _decide_for_group(resolved: Resolved, inputs: Context, group: LinkedObjects) -> PlanWithSteps:
+    part, world = _inputs_of_group(resolved, inputs.world, group)
+    return decide_with_steps(part, world, inputs.memory, inputs.now)
 
 
-def _part_of(resolved: Asked, world: World, group: Group) -> tuple[Asked, World]:
+def _inputs_of_group(
+    resolved: Resolved, world: World, group: LinkedObjects
+) -> tuple[Resolved, World]:
     names = group.secrets
     secrets = [secret for secret in resolved.desired.secrets if secret.name in names]
     if shared := group.shared_secrets:
         services = group.services
-        secrets = [_listing(s, services) if s.name in shared else s for s in secrets]
+        secrets = [_with_only_services(s, services) if s.name in shared else s for s in secrets]
     part = replace(resolved, desired=replace(resolved.desired, secrets=tuple(secrets)))
     return part, replace(world, swarm=group.view_of(world.swarm))
 
 
-def _listing(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
+def _with_only_services(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
     """Return a secret that lists only those of its services that are given."""
     return replace(secret, services=tuple([m for m in secret.services if m.service in services]))
 
@@ -326,7 +354,7 @@ def _listing(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
 def _keys_of(chains: Iterable[Chain]) -> Iterator[Key]:
     for chain in chains:
         for action in chain:
-            yield from map(secret_key, concerns(action)[0])
+            yield from map(secret_key, affected_names(action)[0])
         yield from _service_ids([chain])
 
 
@@ -335,7 +363,7 @@ def _service_ids(chains: Iterable[Chain]) -> Iterator[str]:
         yield from (a.service_id for a in chain if isinstance(a, RollService | WakeUpdater))
 
 
-def _with_others(part: Memory, before: Memory, group: Group) -> Memory:
+def _merge_group_memory(part: Memory, before: Memory, group: LinkedObjects) -> Memory:
     """Return a group's new memory, completed with what is remembered of all other objects."""
     ids = group.ids
 
@@ -344,17 +372,19 @@ def _with_others(part: Memory, before: Memory, group: Group) -> Memory:
 
     return replace(
         part,
-        seen=_replaced(before.seen, group.secrets, part.seen),
-        watches=_replaced(before.watches, ids, part.watches),
-        lease_ends=_replaced(before.lease_ends, ids, part.lease_ends),
-        lives=_replaced(before.lives, ids, part.lives),
-        dates=_replaced(before.dates, pairs_of_group(before.dates), part.dates),
-        met=_replaced(before.met, pairs_of_group(before.met), part.met),
-        trials=_replaced(before.trials, pairs_of_group(before.trials), part.trials),
+        seen=_with_entries_replaced(before.seen, group.secrets, part.seen),
+        watches=_with_entries_replaced(before.watches, ids, part.watches),
+        lease_ends=_with_entries_replaced(before.lease_ends, ids, part.lease_ends),
+        lives=_with_entries_replaced(before.lives, ids, part.lives),
+        dates=_with_entries_replaced(before.dates, pairs_of_group(before.dates), part.dates),
+        met=_with_entries_replaced(before.met, pairs_of_group(before.met), part.met),
+        trials=_with_entries_replaced(before.trials, pairs_of_group(before.trials), part.trials),
     )
 
 
-def _replaced(whole: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]) -> dict[_K, _V]:
+def _with_entries_replaced(
+    whole: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]
+) -> dict[_K, _V]:
     """Return a copy of a mapping with the entries of ``part`` in place of the ``former`` keys."""
     result = dict(whole)
     for key in former:

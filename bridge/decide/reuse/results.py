@@ -24,25 +24,25 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.cycle import Decided
+from bridge.decide.cycle import PlanWithSteps
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.observed import is_own
-from bridge.decide.services.progress import on_trial
-from bridge.decide.versions.overdue import age_of
-from bridge.decide.versions.target import Target
-from bridge.model.cycle.actions import Chain, concerns
+from bridge.decide.services.observed import is_bridge_service
+from bridge.decide.services.progress import candidate_version_ids
+from bridge.decide.versions.overdue import max_age_deadline_of
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.cycle.actions import Chain, affected_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan, may_be_postponed, only_mirrors
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Do
-from bridge.model.swarm.service import LATELY
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.stored.requests import RequestCommand
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 
-AT_ONCE = -inf
+NOT_REUSABLE = -inf
 """The deadline of a result that is not reused."""
 
-_WAITS_FOR_OTHERS = frozenset(
+_QUEUE_REASONS = frozenset(
     (Reason.WAITING_FOR_TURN, Reason.WAITING_FOR_WAVE, Reason.ALIAS_SWITCHING)
 )
 """Holds that last until a service or an action has had its turn, however long that takes."""
@@ -76,30 +76,30 @@ class SecretResult:
 
 
 @dataclass(frozen=True, slots=True)
-class ServiceTimes:
+class ServiceDeadlines:
     """``wake_at`` and ``valid_until`` of a service, whichever secrets it has."""
 
     wake_at: float
     valid_until: float
 
 
-def concerns_whole_swarm(decided: Decided) -> bool:
+def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
     """Return whether a rule has looked at unlinked objects, or would have if it had seen them."""
     swarm = decided.context.swarm
     if swarm.unread or not swarm.has_state:
         return True
     if decided.credentials.frozen:
         return True  # what is missing is compared with the number of all secrets
-    if any(request.do == Do.ADOPT for request in swarm.wishes.values()):
+    if any(request.do == RequestCommand.ADOPT for request in swarm.wishes.values()):
         return True  # it searches all hand-made Docker secrets
     for rollout in _rollouts(decided):
         is_due = any(binding.swap for binding in rollout.bindings.values())
-        if is_due and is_own(rollout.service, decided.context):
+        if is_due and is_bridge_service(rollout.service, decided.context):
             return True  # the bridge's own service comes after all others
     return False
 
 
-def results_of(decided: Decided) -> dict[str, SecretResult]:
+def results_by_secret(decided: PlanWithSteps) -> dict[str, SecretResult]:
     """Return each secret's result by its name; the empty name has the holds on all of them."""
     results = _reports_by_secret(decided)
     now = decided.context.now
@@ -108,29 +108,29 @@ def results_of(decided: Decided) -> dict[str, SecretResult]:
             results[name].wake_at = min(results[name].wake_at, at)
         if at >= now:
             results[name].valid_until = min(results[name].valid_until, at)
-    for name in _unsteady_secrets(decided):
-        results[name].valid_until = AT_ONCE
+    for name in _secrets_not_reusable(decided):
+        results[name].valid_until = NOT_REUSABLE
     for target in decided.versions.targets:
         result = results[target.secret.name]
         result.is_at_rest = _is_at_rest(target, result)
     return dict(results)
 
 
-def service_times(decided: Decided) -> dict[str, ServiceTimes]:
+def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
     """Return the times of the services that have any, by name."""
     context, times = decided.context, {}
     for rollout in set(_rollouts(decided)):
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
-        valid_until = AT_ONCE
-        if _is_steady(rollout, context):
+        valid_until = NOT_REUSABLE
+        if _is_rollout_reusable(rollout, context):
             deadlines = (*rollout.wake, *_young_task_deadlines(rollout))
             valid_until = min((at for at in deadlines if at >= context.now), default=inf)
         if valid_until < inf:
-            times[rollout.service.name] = ServiceTimes(wake_at, valid_until)
+            times[rollout.service.name] = ServiceDeadlines(wake_at, valid_until)
     return times
 
 
-def completed(
+def complete_shared_result(
     partial: SecretResult, earlier: SecretResult, services: Collection[str]
 ) -> SecretResult | None:
     """Return a shared secret's whole result, from a decision that saw only some of its services.
@@ -161,19 +161,19 @@ def _without_progress(services: Iterable[ServiceCondition]) -> list[ServiceCondi
     return [replace(service, tasks=None, phase=None) for service in services]
 
 
-def _is_at_rest(target: Target, result: SecretResult) -> bool:
+def _is_at_rest(target: SecretTarget, result: SecretResult) -> bool:
     if target.secret.leased or target.create or not target.mirrors:
         return False
     newest = target.mirrors[0]
-    if not newest.may_be_followed or newest.unconfirmed or newest.quarantined:
+    if not newest.is_rollout_complete or newest.unconfirmed or newest.quarantined:
         return False
-    if result.holds or result.postponed or result.valid_until == AT_ONCE:
+    if result.holds or result.postponed or result.valid_until == NOT_REUSABLE:
         return False
     condition = result.condition
     return condition is not None and condition.state == State.SYNCED and not condition.hand_made
 
 
-def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
+def _reports_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResult]:
     plan = decided.plan
     results: defaultdict[str, SecretResult] = defaultdict(SecretResult)
     for condition in plan.conditions:
@@ -189,23 +189,23 @@ def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
             results[_secret_of(chain)].creations += (chain,)
         elif may_be_postponed(chain):
             results[_secret_of(chain)].postponed += (chain,)
-    for version in decided.context.mirrors:
+    for version in decided.context.own_versions:
         if version.id in plan.unconfirmed:
             results[version.secret].unconfirmed |= {version.id}
     return results
 
 
 def _secret_of(chain: Chain) -> str:
-    [name], _ = concerns(chain[0])
+    [name], _ = affected_names(chain[0])
     return name
 
 
-def _rollouts(decided: Decided) -> Iterator[ServiceRollout]:
+def _rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
     for users in decided.services.users.values():
         yield from users
 
 
-def _wakeups(decided: Decided) -> Iterator[tuple[str, float]]:
+def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
     """Yield each wakeup time after the name of a secret that it concerns."""
     context = decided.context
     wakeups = list(decided.decision.wake_by_secret)
@@ -218,7 +218,7 @@ def _wakeups(decided: Decided) -> Iterator[tuple[str, float]]:
     for condition in decided.plan.conditions:
         yield from ((condition.name, at) for at in unassigned)
     for target in decided.versions.targets:
-        if age := age_of(target, context.world, context.now):
+        if age := max_age_deadline_of(target, context.world, context.now):
             yield target.secret.name, age.overdue_at
 
 
@@ -226,53 +226,61 @@ def _young_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
     """Yield the times at which a task stops being recent, for which the rules set no wakeup."""
     for task in rollout.observed.tasks:
         for start in (task.created, task.seen):
-            yield from (start + RECOVERED, start + LATELY)
+            yield from (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
 
 
-def _unsteady_secrets(decided: Decided) -> Iterator[str]:
+def _secrets_not_reusable(decided: PlanWithSteps) -> Iterator[str]:
     """Yield the names of the secrets whose result may change with time alone, or with others."""
     context = decided.context
-    yield from _busy_secrets(decided.plan)
-    if context.swarm.torn:
+    yield from _secrets_with_pending_work(decided.plan)
+    if context.swarm.is_inconsistent:
         # An inconsistent read holds up some actions of all secrets, and shows no hold for that.
         yield from (condition.name for condition in decided.plan.conditions)
     for target in decided.versions.targets:
-        if _is_unsteady_in_vault(target):
+        if _is_vault_state_unsettled(target):
             yield target.secret.name
-    for name, versions in context.unmapped.items():
+    for name, versions in context.unconfigured_versions.items():
         if any(version.leased for version in versions):
             yield name
     yield from (hold.secret for hold in context.unmet)
-    yield from decided.plan.seen.keys() & context.unmapped.keys()
+    yield from decided.plan.seen.keys() & context.unconfigured_versions.keys()
 
 
-def _busy_secrets(plan: Plan) -> Iterator[str]:
+def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
     """Yield the names of the secrets with an action that is due, or a hold that soon ends."""
     for chain in plan.chains:
         if not (only_mirrors(chain) or may_be_postponed(chain)):
-            yield from (name for action in chain for name in concerns(action)[0])
+            yield from (name for action in chain for name in affected_names(action)[0])
     for hold in plan.holds:
-        if not hold.secret or (hold.waits and hold.reason not in _WAITS_FOR_OTHERS):
+        if not hold.secret or (hold.waits and hold.reason not in _QUEUE_REASONS):
             yield hold.secret
 
 
-def _is_unsteady_in_vault(target: Target) -> bool:
+def _is_vault_state_unsettled(target: SecretTarget) -> bool:
     """Return whether Vault's answer is in doubt or unusable, or a generation is being replaced."""
     if target.hold or target.unproven or target.urgent:
         return True
-    valid = [version for version in target.own if version.leased and not version.leased.ended]
+    valid = [
+        version for version in target.all_versions if version.leased and not version.leased.ended
+    ]
     return len(valid) > 1
 
 
-def _is_steady(rollout: ServiceRollout, context: Context) -> bool:
+def _is_rollout_reusable(rollout: ServiceRollout, context: Context) -> bool:
     status = rollout.status
-    if status.phase not in (Phase.IDLE, Phase.DEFERRED) or rollout.moving or rollout.is_counted:
+    if (
+        status.phase not in (Phase.IDLE, Phase.DEFERRED)
+        or rollout.is_in_progress
+        or rollout.counts_towards_limits
+    ):
         return False
     if status.lacks_tasks or status.unhealthy or status.resting:
         return False
     if rollout.wake_updater or rollout.observed.verification:
         return False
-    if rollout.service.desired_tasks and on_trial(rollout.service, context.swarm, context.instance):
+    if rollout.service.desired_tasks and candidate_version_ids(
+        rollout.service, context.swarm, context.instance
+    ):
         return False  # the time for which it is watched counts
     tasks = context.swarm.tasks_by_service.get(rollout.service.id, ())
     return not any(task.lost for task in tasks)

@@ -16,64 +16,70 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.decision import NOTHING, Decision, one_by_one
+from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.unknown_kind import guessed_runs, steps_to_declare, withholds_success
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import may_crash_on
+from bridge.decide.services.unknown_kind import (
+    exits_excused_by_guess,
+    steps_to_declare_kind,
+    withholds_success,
+)
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.use import must_delay_success
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.unconfirmed import Unconfirmed
-from bridge.model.swarm.presumed_kind import owes_a_proof, unknown_until
-from bridge.model.swarm.service import LATELY, Presumed
+from bridge.model.stored.unconfirmed import UnconfirmedServices
+from bridge.model.swarm.presumed_kind import kind_unknown_until, owes_a_proof
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, PresumedKind
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
 
 
-def services_in_doubt(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> frozenset[str]:
+def services_blocking_confirmation(
+    version: SecretVersion, rollouts: Sequence[ServiceRollout]
+) -> frozenset[str]:
     """Return the names that a version's label should have. A removed service stays in it."""
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
         name, now = rollout.service.name, rollout.context.now
         if owes_a_proof(rollout.service, version, rollout.context.swarm):
             names.add(name)  # a new version settles nothing, even together with a `kind`
-        if now < _doubt_ends_at(rollout, version):
+        if now < _kind_settled_at(rollout, version):
             # A service at 0 that owes no proof leaves the others' proof standing.
             if rollout.service.desired_tasks:
                 names.add(name)
-        elif name in names and now >= _proves_at(rollout, version):
+        elif name in names and now >= _proof_complete_at(rollout, version):
             names.remove(name)
     return frozenset(names)
 
 
-def _doubt_ends_at(rollout: ServiceRollout, version: SecretVersion) -> float:
+def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return when a service's present tasks will have settled its kind; 0 without any doubt."""
     service, context = rollout.service, rollout.context
-    if service.presumed:
-        is_unknown = service.presumed == Presumed.UNKNOWN
-        return unknown_until(service, context.swarm) if is_unknown else 0.0
-    if context.rollout.guesses_workers or service.declared is not None or service.is_job:
+    if service.presumed_kind:
+        is_unknown = service.presumed_kind == PresumedKind.UNKNOWN
+        return kind_unknown_until(service, context.swarm) if is_unknown else 0.0
+    if context.rollout.guesses_workers or service.configured_kind is not None or service.is_job:
         return 0.0
 
     # It has a health check or a port, and the guess may take it for a worker all the same.
-    runs = guessed_runs(service, context.swarm, [version.id])
+    runs = exits_excused_by_guess(service, context.swarm, [version.id])
     is_labelled = version.is_unconfirmed_by(service.name)
     if not (runs or is_labelled):
         return 0.0
     longest = max((run.seconds for run in runs), default=0.0)
-    outlasted_at = _up_since(rollout, version) + max(LATELY, 2 * longest)
-    if is_labelled or not version.may_be_followed:
+    outlasted_at = _up_since(rollout, version) + max(RECENT_FAILURE_SECONDS, 2 * longest)
+    if is_labelled or not version.is_rollout_complete:
         return outlasted_at
     # Old exits stay in the history, and must not bring a settled doubt back with each deploy.
     last_exit = max(run.task.seen for run in runs)
-    return min(outlasted_at, last_exit + service.restart_delay + LATELY)
+    return min(outlasted_at, last_exit + service.restart_delay + RECENT_FAILURE_SECONDS)
 
 
-def _proves_at(rollout: ServiceRollout, version: SecretVersion) -> float:
+def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return when a service of known kind will have worked as such; infinity if it is not about to.
 
     ``kind: server`` ends the doubt too, but turns the same exits into failures.
@@ -81,7 +87,7 @@ def _proves_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     service, history, context = rollout.service, rollout.history, rollout.context
     if not _rests_on(rollout, version):
         return inf
-    if rollout.status.unhealthy or may_crash_on(version, context.swarm, context.now):
+    if rollout.status.unhealthy or must_delay_success(version, context.swarm, context.now):
         return inf
     tasks = [task for task in history.tasks if version.id in task.secret_ids]
     if service.is_job:
@@ -90,10 +96,10 @@ def _proves_at(rollout: ServiceRollout, version: SecretVersion) -> float:
         return inf
     if any(task.id in rollout.observed.progress.runs.regular for task in tasks):
         return 0.0
-    if service.restart_delay >= LATELY and not service.is_server:
+    if service.restart_delay >= RECENT_FAILURE_SECONDS and not service.is_server:
         return inf  # a timer's run may fail at its very end
     # Any shorter life may be about to end as those before it did, which a deploy may have erased.
-    return _up_since(rollout, version) + LATELY
+    return _up_since(rollout, version) + RECENT_FAILURE_SECONDS
 
 
 def _rests_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
@@ -114,7 +120,7 @@ def _up_since(rollout: ServiceRollout, version: SecretVersion) -> float:
 
 
 def withhold_confirmation(
-    target: Target,
+    target: SecretTarget,
     rollouts: Sequence[ServiceRollout],
     context: Context,
     written: Collection[str] = (),
@@ -122,11 +128,11 @@ def withhold_confirmation(
     """Return the holds and labels for a secret's versions in use. No update waits for them.
 
     Args:
-        written: Ids of the versions whose labels ``good_mark`` writes in this cycle.
+        written: Ids of the versions whose labels ``mark_good_if_proved`` writes in this cycle.
     """
-    if context.rollout.guesses_workers and not any(v.unconfirmed for v in target.own):
-        return NOTHING
-    holds = list(_holds_for_removed(target, rollouts, context))
+    if context.rollout.guesses_workers and not any(v.unconfirmed for v in target.all_versions):
+        return EMPTY_DECISION
+    holds = list(_holds_for_removed_services(target, rollouts, context))
     wake: list[float] = []
     versions: dict[str, SecretVersion] = {}
     for rollout in rollouts:
@@ -138,17 +144,17 @@ def withhold_confirmation(
         versions[version.id] = version
         if binding.swap or version.is_rolling_to(rollout.service.id):
             continue  # the rollout says more than a hold
-        if awaited := _awaited_proof(rollout, version):
+        if awaited := _pending_confirmation(rollout, version):
             ends_at, message, steps = awaited
-            holds.append(binding.held(Reason.KIND_UNKNOWN, message, steps=steps))
+            holds.append(binding.make_hold(Reason.KIND_UNKNOWN, message, steps=steps))
             if ends_at < inf:
                 wake.append(ends_at)
     others = (version for version in versions.values() if version.id not in written)
-    marks = (mark for version in others for mark in _label_changes(version, rollouts))
-    return Decision(chains=one_by_one(*marks), holds=tuple(holds), wake=tuple(wake))
+    marks = (mark for version in others for mark in _update_unconfirmed_label(version, rollouts))
+    return Decision(chains=independent_chains(*marks), holds=tuple(holds), wake=tuple(wake))
 
 
-def _awaited_proof(
+def _pending_confirmation(
     rollout: ServiceRollout, version: SecretVersion
 ) -> tuple[float, str, Steps] | None:
     """Return until when a service withholds a confirmation, with the message and the steps."""
@@ -156,17 +162,17 @@ def _awaited_proof(
     read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
     is_labelled = version.is_unconfirmed_by(service.name)
     unproved = f"its tasks have exited with 0, and none has confirmed {version.docker_name} since"
-    ends_at = _doubt_ends_at(rollout, version)
+    ends_at = _kind_settled_at(rollout, version)
     if now < ends_at:
         message = (
             f"its tasks exit with 0. That does not confirm {version.docker_name}, since it may be a"
             " worker or a failing server"
         )
-        as_worker, as_server = steps_to_declare(service.name)
+        as_worker, as_server = steps_to_declare_kind(service.name)
         steps: Steps = (read_log, replace(as_worker, then=True), as_server, deploy)
         if not _has_exited_on(rollout, version) and ends_at < inf:
             message = f"{unproved}. Its task does so by staying up until {timestamp(ends_at)}"
-    elif is_labelled and now < (ends_at := _proves_at(rollout, version)):
+    elif is_labelled and now < (ends_at := _proof_complete_at(rollout, version)):
         message, steps = unproved, (read_log,)
         if ends_at < inf:
             message += f". Its task does so by staying up until {timestamp(ends_at)}"
@@ -184,12 +190,12 @@ def _has_exited_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return any(t.exited_with_0 and version.id in t.secret_ids for t in rollout.observed.tasks)
 
 
-def _holds_for_removed(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+def _holds_for_removed_services(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Hold]:
     """Yield a hold for each service that has left before it confirmed the version in use."""
     swarm = context.swarm
-    in_use = [version for version in target.own if version.id in swarm.services_by_secret]
+    in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
     for version in (in_use or target.mirrors)[:1]:
         if version.unconfirmed is None or not withholds_success(version, swarm):
             continue
@@ -212,21 +218,23 @@ def _holds_for_removed(
             )
 
 
-def _label_changes(
+def _update_unconfirmed_label(
     version: SecretVersion, rollouts: Sequence[ServiceRollout]
 ) -> Iterator[Annotate]:
-    names = services_in_doubt(version, rollouts)
-    label = version.unconfirmed or Unconfirmed(was_confirmed=version.may_be_followed)
+    names = services_blocking_confirmation(version, rollouts)
+    label = version.unconfirmed or UnconfirmedServices(was_confirmed=version.is_rollout_complete)
     if names and names != label.services:
         put = {UNCONFIRMED: replace(label, services=names).write()}
-        yield Annotate.on(version, reason=Reason.KIND_UNKNOWN, why=why_withheld(names), put=put)
+        yield Annotate.for_version(
+            version, reason=Reason.KIND_UNKNOWN, why=why_unconfirmed(names), put=put
+        )
     elif version.unconfirmed and not names:
         reason, why = Reason.SUPERSEDED, "no service of unknown kind withholds its confirmation"
-        if version.may_be_followed and not label.was_confirmed:
+        if version.is_rollout_complete and not label.was_confirmed:
             reason, why = Reason.CONVERGED, "it is good: every service works on it"
-        yield Annotate.on(version, reason=reason, why=why, drop=frozenset({UNCONFIRMED}))
+        yield Annotate.for_version(version, reason=reason, why=why, drop=frozenset({UNCONFIRMED}))
 
 
-def why_withheld(names: frozenset[str]) -> str:
+def why_unconfirmed(names: frozenset[str]) -> str:
     """Return the log's words for writing the label."""
     return f"it is not confirmed, since tasks of {', '.join(sorted(names))} exit with 0"

@@ -1,6 +1,7 @@
 """The table of the changes that pass a gate: a hold delays a new version, and never a repair.
 
-Every gate that has an exception asks ``passes``. A gate that is not listed here holds all changes.
+Every gate that has an exception asks ``is_exempt_from``. A gate that is not listed here holds all
+changes.
 """
 
 from __future__ import annotations
@@ -9,11 +10,11 @@ from collections.abc import Callable, Iterator, Mapping
 from enum import Enum, auto
 
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.damage import Damage
+from bridge.decide.rollout.binding.damage import SpecDamage
 
 
-class Need(Enum):
-    """A reason why a change should not wait. Each ``Damage`` is one too."""
+class Urgency(Enum):
+    """A reason why a change should not wait. Each ``SpecDamage`` is one too."""
 
     ROLLBACK = auto()  # the service's version is quarantined or blocked
     EXPIRING = auto()  # its credential is about to expire, or no longer works
@@ -45,7 +46,7 @@ class Gate(Enum):
     ALIAS_SWITCH = auto()  # a service that a deploy sent back stays on the alias until the switch
 
 
-_Row = Mapping[Need | Damage, Callable[[Binding], bool]]
+_GateExemptions = Mapping[Urgency | SpecDamage, Callable[[Binding], bool]]
 
 
 def _always(_: Binding) -> bool:
@@ -58,7 +59,7 @@ def _is_repair(binding: Binding) -> bool:
 
 def _is_repair_or_last_resort(binding: Binding) -> bool:
     """Without a good version, a new one is better than no file. A retired value may still work."""
-    return binding.is_repair or binding.lost
+    return binding.is_repair or binding.has_lost_file
 
 
 def _is_no_automatic_retry(binding: Binding) -> bool:
@@ -69,19 +70,19 @@ def _is_no_automatic_retry(binding: Binding) -> bool:
     return bool(is_requested or not is_retry)
 
 
-_ROLLBACK: _Row = {Need.ROLLBACK: _always}
-_EXPIRING: _Row = {Need.EXPIRING: _always}
-_OUTAGE: _Row = {Need.OUTAGE: _always}
-_REPAIRS: _Row = dict.fromkeys(Damage, _is_repair)
-_LOST_FILES: _Row = {
-    Damage.MISSING_FILE: _is_repair_or_last_resort,
-    Damage.REMOVED_SECRET: _always,
+_ROLLBACK: _GateExemptions = {Urgency.ROLLBACK: _always}
+_EXPIRING: _GateExemptions = {Urgency.EXPIRING: _always}
+_OUTAGE: _GateExemptions = {Urgency.OUTAGE: _always}
+_REPAIRS: _GateExemptions = dict.fromkeys(SpecDamage, _is_repair)
+_LOST_FILES: _GateExemptions = {
+    SpecDamage.MISSING_FILE: _is_repair_or_last_resort,
+    SpecDamage.REMOVED_SECRET: _always,
 }
 
-EXCEPTIONS: Mapping[Gate, _Row] = {
+EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
     # These two are the operator's word. But nobody chooses a removed Docker secret, and it keeps
     # all other secrets from the service (I8). Nor is a missing file a choice of version.
-    Gate.PAUSE: {**_ROLLBACK, Damage.REMOVED_SECRET: _is_repair},
+    Gate.PAUSE: {**_ROLLBACK, SpecDamage.REMOVED_SECRET: _is_repair},
     Gate.DRIFT: {**_ROLLBACK, **_EXPIRING, **_LOST_FILES},
     # These say when tasks may restart, and a broken service has none to spare from that.
     Gate.WINDOW: {
@@ -90,7 +91,7 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Need.ENDED: _always,
+        Urgency.ENDED: _always,
     },
     Gate.SETTLE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
     # These doubt the new version itself, so it is no last resort.
@@ -103,8 +104,8 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Need.ENDED: _always,
-        Need.LEAKED: _always,
+        Urgency.ENDED: _always,
+        Urgency.LEAKED: _always,
     },
     Gate.VAULT_DOWN: {**_ROLLBACK, **_REPAIRS},
     Gate.STUCK_UPDATE: {**_EXPIRING, **_REPAIRS, **_LOST_FILES},
@@ -113,8 +114,8 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Need.ENDED: _always,
-        Need.LEAKED: _always,
+        Urgency.ENDED: _always,
+        Urgency.LEAKED: _always,
     },
     Gate.BLOCKED: {**_ROLLBACK, **_REPAIRS},
     Gate.BAKE: {
@@ -123,37 +124,53 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Need.LEAKED: _is_no_automatic_retry,
+        Urgency.LEAKED: _is_no_automatic_retry,
     },
-    Gate.ALIAS_SWITCH: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
+    Gate.ALIAS_SWITCH: {
+        **_ROLLBACK,
+        **_EXPIRING,
+        **_REPAIRS,
+        **_LOST_FILES,
+        Urgency.LEAKED: _always,
+    },
     # An update that leaves a dead credential or a broken spec in place is bound to fail (I17).
-    Gate.TURN: {**_ROLLBACK, **_REPAIRS, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
-    Gate.SOLO_UPDATE: {**_REPAIRS, Damage.REMOVED_SECRET: _always},
+    Gate.TURN: {
+        **_ROLLBACK,
+        **_REPAIRS,
+        Urgency.ENDED: _always,
+        SpecDamage.REMOVED_SECRET: _always,
+    },
+    Gate.SOLO_UPDATE: {**_REPAIRS, SpecDamage.REMOVED_SECRET: _always},
     # The service may never recover without the suspect.
-    Gate.HEALTH: {**_OUTAGE, **_EXPIRING, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
-    Gate.NEXT_TRY: {**_EXPIRING, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
+    Gate.HEALTH: {
+        **_OUTAGE,
+        **_EXPIRING,
+        Urgency.ENDED: _always,
+        SpecDamage.REMOVED_SECRET: _always,
+    },
+    Gate.NEXT_TRY: {**_EXPIRING, Urgency.ENDED: _always, SpecDamage.REMOVED_SECRET: _always},
 }
 """The condition under which a change with a need passes a gate. Without an entry it is held."""
 
 
-def passes(gate: Gate, binding: Binding) -> bool:
+def is_exempt_from(gate: Gate, binding: Binding) -> bool:
     """Return whether a change goes ahead although a gate is closed."""
-    row = EXCEPTIONS[gate]
-    return any(need in row and row[need](binding) for need in _needs(binding))
+    row = EXEMPTIONS[gate]
+    return any(need in row and row[need](binding) for need in _urgencies_of(binding))
 
 
-def _needs(binding: Binding) -> Iterator[Need | Damage]:
+def _urgencies_of(binding: Binding) -> Iterator[Urgency | SpecDamage]:
     if binding.repair:
         return  # a good version meets the need, so the new one can wait
     if binding.is_rollback:
-        yield Need.ROLLBACK
+        yield Urgency.ROLLBACK
     if binding.is_expiring:
-        yield Need.EXPIRING
-    if binding.has_ended:
-        yield Need.ENDED
-    if binding.leaked:
-        yield Need.LEAKED
-    if binding.ends_outage:
-        yield Need.OUTAGE
+        yield Urgency.EXPIRING
+    if binding.has_invalid_credential:
+        yield Urgency.ENDED
+    if binding.has_leaked_credential:
+        yield Urgency.LEAKED
+    if binding.may_end_outage:
+        yield Urgency.OUTAGE
     if binding.damage:
         yield binding.damage

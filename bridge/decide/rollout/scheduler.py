@@ -8,42 +8,46 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.decide.context import Context, backoff_of, trying_again
+from bridge.decide.context import Context, backoff_hold, backoff_of
 from bridge.decide.rollout.admitting.waves import waves_for
-from bridge.decide.rollout.judging.records import write_ahead
+from bridge.decide.rollout.judging.records import records_before_update
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.observed import is_own
+from bridge.decide.services.observed import is_bridge_service
 from bridge.model.configuration.desired import wave_of
-from bridge.model.cycle.actions import Chain, RollService, rolled_service
+from bridge.model.cycle.actions import Chain, RollService, service_id_in_key
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
 
-LONGEST_ELECTION = 20.0
+LOST_WRITE_WINDOW = 20.0
 """Seconds for which a write whose answer was lost may still take effect (observed: 10 to 16)."""
 
 
-def schedule(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
+def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
     """Return the updates that are sent now, each after its records, and hold the others."""
     in_flight = _ids_in_flight(rollouts, context)
-    repairs = _repairs_among(in_flight, rollouts)
-    limit = _limit(rollouts, context)
-    own, earlier = _own_and_earlier(rollouts, context)
-    awaited = _awaited_by(own, earlier, context)
+    repairs = _ids_under_repair(in_flight, rollouts)
+    limit = _in_flight_limit(rollouts, context)
+    own, earlier = _own_service_and_predecessors(rollouts, context)
+    awaited = _services_before_own(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
 
     chains: list[Chain] = []
-    for rollout in sorted(ready, key=lambda rollout: _rank(rollout, first)):
+    for rollout in sorted(ready, key=lambda rollout: _update_priority(rollout, first)):
         if rollout is own and awaited:
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
         else:
-            why = _why_no_place(rollout, repairs if _needs_repair(rollout) else in_flight, limit)
+            why = _why_max_in_flight_holds(
+                rollout, repairs if _needs_repair(rollout) else in_flight, limit
+            )
             if why and rollout.service.id not in in_flight:
-                rollout.queued = _rank(rollout, first)
+                rollout.queue_position = _update_priority(rollout, first)
         if why:
-            rollout.defer(b.held(Reason.WAITING_FOR_TURN, why, waits=True) for b in rollout.ready)
+            rollout.defer_changes(
+                b.make_hold(Reason.WAITING_FOR_TURN, why, waits=True) for b in rollout.ready
+            )
         elif chain := _update_chain(rollout):
             chains.append(chain)
             in_flight.add(rollout.service.id)
@@ -52,26 +56,31 @@ def schedule(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chai
     return tuple(chains)
 
 
-def _awaited_by(
+def _services_before_own(
     own: ServiceRollout | None, earlier: Sequence[ServiceRollout], context: Context
 ) -> list[str]:
     """Name the services that the bridge's own waits for: none whose update is backed off."""
-    refused = set(map(rolled_service, context.memory.backoffs))
+    refused = set(map(service_id_in_key, context.memory.backoffs))
     return [r.service.name for r in earlier if r is not own and r.service.id not in refused]
 
 
-def _repairs_among(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
+def _ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
     in_flight = (rollout for rollout in rollouts if rollout.service.id in ids)
-    return {r.service.id for r in in_flight if _is_under_repair(r) or _is_leaving_a_leak(r)}
+    return {
+        r.service.id for r in in_flight if _is_under_repair(r) or _is_replacing_leaked_credential(r)
+    }
 
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
     """Return whether the next update takes a service off something that fails or has leaked."""
     if rollout.history.fails_in_every_slot(rollout.context.now):
         return True
-    if any(binding.leaked for binding in rollout.ready):
+    if any(binding.has_leaked_credential for binding in rollout.ready):
         return True
-    return any(b.is_rollback or b.damage or b.ends_outage or b.has_ended for b in rollout.ready)
+    return any(
+        b.is_rollback or b.damage or b.may_end_outage or b.has_invalid_credential
+        for b in rollout.ready
+    )
 
 
 def _is_under_repair(rollout: ServiceRollout) -> bool:
@@ -82,38 +91,42 @@ def _is_under_repair(rollout: ServiceRollout) -> bool:
         if change.is_repair or change.baseline_ids & target.ended:
             return True
         # The record of a service that had no file at first does not show a rollback.
-        if any(v.id in previous_ids and v.order > change.version.order for v in target.own):
+        if any(
+            v.id in previous_ids and v.order > change.version.order for v in target.all_versions
+        ):
             return True
     return rollout.rolls_back or not rollout.status.changes
 
 
-def _is_leaving_a_leak(rollout: ServiceRollout) -> bool:
+def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
     """Return whether an update in flight replaces a leaked credential.
 
     Unlike a repair, it began on healthy tasks. So it keeps its place if the service goes down.
     """
     for change in rollout.status.changes:
-        for version in rollout.bindings[change.secret].target.own:
+        for version in rollout.bindings[change.secret].target.all_versions:
             if version.id in change.baseline_ids and version.leased and version.leased.at_once:
                 return True
     return False
 
 
-def _limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
+def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
     """Return how many services may be in flight, and mark those that a percentage is taken of."""
-    concerned = list(filter(_is_concerned, rollouts)) if context.rollout.part_in_flight else []
+    concerned = (
+        list(filter(_counts_towards_percentage, rollouts)) if context.rollout.part_in_flight else []
+    )
     for rollout in concerned:
-        rollout.is_counted = True
-    return context.rollout.most_in_flight(len(concerned))
+        rollout.counts_towards_limits = True
+    return context.rollout.max_services_in_flight(len(concerned))
 
 
 def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
     """Return the ids of the services that count towards ``max_in_flight``."""
     # An update whose answer was lost may still take effect (I13).
     unanswered = {
-        rolled_service(key)
+        service_id_in_key(key)
         for key, backoff in context.memory.backoffs.items()
-        if backoff.unknown and context.now < backoff.until + LONGEST_ELECTION
+        if backoff.unknown and context.now < backoff.until + LOST_WRITE_WINDOW
     }
     in_flight = set()
     for rollout in rollouts:
@@ -126,18 +139,22 @@ def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[
     return in_flight
 
 
-def _is_concerned(rollout: ServiceRollout) -> bool:
+def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
     """Return whether a service counts towards the base of a percentage in ``max_in_flight``."""
     for binding in rollout.bindings.values():
         if binding.swap:
             return True
         wanted = binding.wanted
-        if wanted and not wanted.may_be_followed and not wanted.is_untried_by(rollout.service.id):
+        if (
+            wanted
+            and not wanted.is_rollout_complete
+            and not wanted.is_untried_by(rollout.service.id)
+        ):
             return True  # the version is still being rolled out
     return False
 
 
-def _own_and_earlier(
+def _own_service_and_predecessors(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
     """Return the bridge's own service if it is to move forward, and the rollouts no newer than its.
@@ -145,21 +162,21 @@ def _own_and_earlier(
     The bridge's service follows those, since its successor may not lead at once. Later rollouts do
     not keep it waiting.
     """
-    own = next((r for r in rollouts if r.ready and is_own(r.service, context)), None)
+    own = next((r for r in rollouts if r.ready and is_bridge_service(r.service, context)), None)
     if own is None or own.rolls_back:
         return None, []
     since = max(binding.wanted.created for binding in own.ready if binding.wanted)
-    return own, [rollout for rollout in rollouts if _was_due(rollout, since)]
+    return own, [rollout for rollout in rollouts if _gets_version_created_by(rollout, since)]
 
 
-def _was_due(rollout: ServiceRollout, at: float) -> bool:
+def _gets_version_created_by(rollout: ServiceRollout, at: float) -> bool:
     """Return whether a service is getting, or is ready for, a version that existed at a time."""
     versions = [change.version for change in rollout.status.changes if rollout.status.in_flight]
     versions += [binding.wanted for binding in rollout.ready if binding.wanted]
     return any(version.created <= at for version in versions)
 
 
-def _rank(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[int, ...]:
+def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[int, ...]:
     """Return the sort key that decides which service is updated first.
 
     Rollbacks come first, then other repairs, the rollouts in ``first``, earlier waves, and services
@@ -172,7 +189,7 @@ def _rank(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[int, ...
     return not rollout.rolls_back, is_intact, rollout not in first, wave, has_tasks
 
 
-def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
+def _why_max_in_flight_holds(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
     """Return why ``max_in_flight`` makes a service wait; empty if it does not."""
     if rollout.frees_alias:
         return ""  # all services leave the alias in one cycle
@@ -209,7 +226,7 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
     service, (reason, why) = rollout.service, _update_reason(rollout)
     if service.update in PAUSED and not rollout.status.changes:
         why += f"; that ends the pause of somebody else's update ({service.update_message})"
-    scales_to_zero = rollout.reruns  # admission lets no other job pass
+    scales_to_zero = rollout.is_treated_as_job  # admission lets no other job pass
     if scales_to_zero:
         why += "; it has finished, and is scaled to 0 so that it does not run again"
     action = RollService(
@@ -223,14 +240,14 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         scales_to_zero=scales_to_zero,
     )
     if backoff := backoff_of(action, rollout.context):
-        rollout.hold_change(trying_again(rollout.ready[0].name, service.name, backoff))
+        rollout.hold_change(backoff_hold(rollout.ready[0].name, service.name, backoff))
         return ()
     verb = "it is being rolled back" if rollout.rolls_back else "it is being rolled"
     for swap in action.swaps:
-        destination = swap.to_names or f"a spec without {swap.secret}"
+        destination = swap.new_docker_names or f"a spec without {swap.secret}"
         message = f"{verb} to {destination}"
         rollout.report(swap.secret, State.ROLLING, reason, message, rank=Rank.UPDATE_SENT)
-    return (*write_ahead(rollout), action)
+    return (*records_before_update(rollout), action)
 
 
 def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
@@ -246,7 +263,7 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
 
 
 def _repair_reason(rollout: ServiceRollout) -> tuple[Reason, str] | None:
-    if any(binding.dangling for binding in rollout.ready):
+    if any(binding.names_removed_secret for binding in rollout.ready):
         return Reason.DRIFTED, "its spec names a Docker secret that was removed"
     if any(binding.is_repair and binding.postponed for binding in rollout.ready):
         return Reason.DRIFTED, "it gets the last good version again, since the newest one is held"
@@ -258,21 +275,26 @@ def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
     moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
     if not moves:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
-    if any(new.rolled(service_id) for _, new in moves):  # it returns to a version that it had
-        return _return_reason(rollout, [new for _, new in moves])
+    # it returns to a version that it had
+    if any(new.finished_rollout_to(service_id) for _, new in moves):
+        return _reason_to_roll_again(rollout, [new for _, new in moves])
     if all(old and old.identity == new.identity for old, new in moves):
         return Reason.CONTENT_CHANGED, "its version was recreated as the configuration is now"
     return Reason.NEW_VERSION, "a newer version is mirrored"
 
 
-def _return_reason(
+def _reason_to_roll_again(
     rollout: ServiceRollout, versions: Sequence[SecretVersion]
 ) -> tuple[Reason, str]:
     for version in versions:
-        if request := version.asked_of(rollout.service.id):
+        if request := version.pending_request_for(rollout.service.id):
             return Reason.WISHED, f"an operator asked for it by `{request.do}`"
     if any(binding.on_alias for binding in rollout.ready):
         return Reason.ALIAS_SWITCHING, "it leaves the alias, which is about to be switched"
-    if any(binding.lost for binding in rollout.ready):
+    if any(binding.has_lost_file for binding in rollout.ready):
         return Reason.DRIFTED, "somebody has taken its file away"
     return Reason.DRIFTED, "it was moved away from the newest version"
+
+
+# Former names, which are released.
+schedule = schedule_updates

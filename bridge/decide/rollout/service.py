@@ -6,35 +6,36 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.decision import Decision, independent_chains
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.services.observed import Observed
+from bridge.decide.services.observed import ServiceObservation
 from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold, ServiceCondition
-from bridge.model.cycle.findings import StatusFinding, leading
+from bridge.model.cycle.findings import StatusFinding, top_ranked
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
-from bridge.model.reasons import Family, Reason, State
+from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Service, Task
-from bridge.model.swarm.task_history import FAILED_RUNS, TaskHistory
+from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
+from bridge.model.swarm.task_history import FAILED_RUN_OUTCOMES, TaskHistory
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
 class ServiceRollout:
-    """One service, as the steps of ``move_services`` fill it in.
+    """One service, as the steps of ``plan_rollouts`` fill it in.
 
-    The steps run in this order: ``assess``, ``admit``, ``hold_later_waves``, ``gather_for_switch``,
-    ``schedule``. Later parts of the cycle only read it, and the plan gets only immutable values.
+    The steps run in this order: ``assess``, ``admit``, ``hold_later_waves``,
+    ``coordinate_alias_switch``, ``schedule``. Later parts of the cycle only read it, and the plan
+    gets only immutable values.
 
     Attributes:
         service, observed, context: The inputs. ``assess`` sets them, and they never change.
         bindings: The service's secrets, by name. Also an input.
         status: Written by ``assess``. Its phase is ``UNKNOWN`` until that returns.
-            ``follow_outage`` adds ``down_after`` at the end.
+            ``track_outage_after_update`` adds ``down_after`` at the end.
         updating: Whether the engine is running an update, the bridge's or not, that should finish
             by itself. Written by ``assess``.
         reverted: Names of the secrets that Swarm, an operator or a deploy was just found to have
@@ -42,19 +43,19 @@ class ServiceRollout:
         cut_short: Whether a deploy has just undone the rollout, and changed nothing else. Written
             by ``reverted``, within ``assess``.
         frees_alias: Whether the update is one of those that together precede the switch of an
-            alias. Written by ``gather_for_switch``.
+            alias. Written by ``coordinate_alias_switch``.
         ready: The changes that no rule has held so far. ``admit`` fills it; that step and all later
-            ones remove changes with ``defer``. ``schedule`` sends the rest.
-        is_counted: Whether it counts towards ``max_services``, or towards the base of a percentage
-            in ``max_in_flight``. Written by ``admit`` and ``schedule``.
-        queued: Its sort key among the services that wait only for ``max_in_flight``; None if it
-            is not one of them. Written by ``schedule``.
+            ones remove changes with ``defer_changes``. ``schedule`` sends the rest.
+        counts_towards_limits: Whether it counts towards ``max_services``, or towards the base of a
+            percentage in ``max_in_flight``. Written by ``admit`` and ``schedule``.
+        queue_position: Its sort key among the services that wait only for ``max_in_flight``; None
+            if it is not one of them. Written by ``schedule``.
         wake_updater: The write that restarts a hung updater. Written by ``assess``.
         notes: The labels to write, except those that precede the update. Added by ``records``,
             within ``assess``.
-        holds: Added by every step, mostly through ``hold`` and ``defer``.
+        holds: Added by every step, mostly through ``hold`` and ``defer_changes``.
         notices: Added by ``assess`` for file fields and templates, and by ``admit`` and
-            ``hold_later_waves`` through ``add_forced_notice``.
+            ``hold_later_waves`` through ``add_override_notice``.
         wake: The times at which the decision may change without an event. Added by ``assess``.
         findings: By the secret's name. Every step adds its own, and none changes another's.
         conditions: A view of each secret's leading finding, for programs.
@@ -62,7 +63,7 @@ class ServiceRollout:
 
     service: Service
     bindings: Mapping[str, Binding]
-    observed: Observed
+    observed: ServiceObservation
     context: Context
     status: RolloutStatus
     updating: bool = False
@@ -77,8 +78,8 @@ class ServiceRollout:
     wake: list[float] = field(default_factory=list)
     findings: dict[str, list[StatusFinding]] = field(init=False)
     conditions: Mapping[str, ServiceCondition] = field(default_factory=dict)
-    is_counted: bool = False
-    queued: tuple[int, ...] | None = None
+    counts_towards_limits: bool = False
+    queue_position: tuple[int, ...] | None = None
 
     def __post_init__(self) -> None:
         self.findings = {name: [] for name in self.bindings}
@@ -97,10 +98,12 @@ class ServiceRollout:
         return self.context.swarm.history_of(self.service)
 
     @property
-    def moving(self) -> bool:
+    def is_in_progress(self) -> bool:
         """Whether tasks are being replaced, or an open rollout is baking."""
         baking = bool(self.status.changes) and self.status.baked_at is not None
         return self.status.in_flight or self.updating or baking
+
+    moving = is_in_progress  # released name
 
     @property
     def baked(self) -> bool:
@@ -110,9 +113,9 @@ class ServiceRollout:
     @property
     def has_stayed_up(self) -> bool:
         """Whether the service has worked for so long that its next failure means something."""
-        return self.has_stayed_up_in(self.observed.tasks, self.service.desired_tasks)
+        return self.have_tasks_stayed_up(self.observed.tasks, self.service.desired_tasks)
 
-    def has_stayed_up_in(self, tasks: Collection[Task], count: int = 1) -> bool:
+    def have_tasks_stayed_up(self, tasks: Collection[Task], count: int = 1) -> bool:
         """Return whether a number of some tasks have run for ``TaskHistory.steady_after``."""
         history, now = self.history, self.context.now
         if self.observed.refuted:
@@ -121,29 +124,41 @@ class ServiceRollout:
         if ids.isdisjoint(self.observed.progress.runs.regular):
             return sum(task.id in ids for task in history.steady_tasks(now)) >= count
         # No task of a worker gets old.
-        has_failed = any(history.ended(FAILED_RUNS, after=now - history.steady_after))
+        has_failed = any(
+            history.tasks_with_outcome(FAILED_RUN_OUTCOMES, after=now - history.steady_after)
+        )
         return not (has_failed or self.status.lacks_tasks)
 
     @property
-    def unhealthy(self) -> bool:
+    def lacks_tasks_outside_update(self) -> bool:
         """Whether the service lacks tasks although it is no job, and nobody is updating it."""
-        excused = self.status.changes or self.service.reruns or self.service.update in MOVING
+        excused = (
+            self.status.changes
+            or self.service.update_would_rerun
+            or self.service.update in UPDATE_IN_PROGRESS
+        )
         return self.status.lacks_tasks and not excused
+
+    unhealthy = lacks_tasks_outside_update  # released name
 
     @property
     def is_scaling_up(self) -> bool:
         """Whether tasks run, and those that scaling has added are still within their time."""
         service, context = self.service, self.context
-        is_recent = service.scaled and context.now < service.written + context.rollout.timeout
+        is_recent = (
+            service.last_write_scaled and context.now < service.written + context.rollout.timeout
+        )
         return is_recent and bool(self.observed.progress.good) and not self.observed.crashing
 
     @property
-    def reruns(self) -> bool:
+    def is_treated_as_job(self) -> bool:
         """Whether the service is left alone as a job, which an update would run again.
 
         A service that exits with 0 during a rollout may be a failing server, so it does not count.
         """
-        return self.service.reruns and (self.service.is_job or not self.status.changes)
+        return self.service.update_would_rerun and (self.service.is_job or not self.status.changes)
+
+    reruns = is_treated_as_job  # released name
 
     @property
     def verdict_pending(self) -> bool:
@@ -160,21 +175,23 @@ class ServiceRollout:
         """The time from which the latest update is not expected to finish by itself."""
         service, context = self.service, self.context
         # ``update_started`` is by the engine's clock, so count from when this process first saw it.
-        first_seen = context.memory.met_at(service.id, context.now, service.update_started)
+        first_seen = context.memory.first_observed_at(
+            service.id, context.now, service.update_started
+        )
         return first_seen + context.rollout.timeout
 
     @property
     def decision(self) -> Decision:
         """The labels, holds, notices and wakeups for the service; its update is not included."""
-        chains, holds = one_by_one(*self.notes, self.wake_updater), tuple(self.holds)
+        chains, holds = independent_chains(*self.notes, self.wake_updater), tuple(self.holds)
         wake = (*self.wake, *(hold.until for hold in holds if hold.until is not None))
         return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
 
-    def wake_once_steady(self, tasks: Iterable[Task]) -> None:
+    def wake_when_tasks_are_steady(self, tasks: Iterable[Task]) -> None:
         """Decide again when some tasks will have stayed up, which no event announces."""
         self.wake += [task.seen + self.history.steady_after for task in tasks if task.running]
 
-    def add(self, finding: StatusFinding) -> None:
+    def add_finding(self, finding: StatusFinding) -> None:
         """Add a finding on the service."""
         self.findings[finding.secret].append(finding)
 
@@ -198,29 +215,31 @@ class ServiceRollout:
             message=message,
             steps=steps,
         )
-        self.add(finding)
+        self.add_finding(finding)
 
     def failure_on(self, secret: str) -> StatusFinding | None:
         """Return the leading failure that was found with regard to a secret, if any."""
         failures = [each for each in self.findings[secret] if each.state == State.DEGRADED]
-        return leading(failures) if failures else None
+        return top_ranked(failures) if failures else None
 
     def is_synced(self, secret: str) -> bool:
         """Return whether nothing but warnings was found with regard to a secret."""
         return all(finding.state == State.SYNCED for finding in self.findings[secret])
 
-    def hold(self, hold: Hold) -> None:
+    def hold_rollout(self, hold: Hold) -> None:
         """Add and report a hold on the present rollout."""
         self.holds.append(hold)
-        self.add(hold.as_finding(Rank.ROLLOUT_HELD))
+        self.add_finding(hold.as_finding(Rank.ROLLOUT_HELD))
+
+    hold = hold_rollout  # released name
 
     def hold_change(self, hold: Hold) -> None:
         """Add and report a hold on the next update."""
         self.holds.append(hold)
         if not self._is_down_during(hold):
-            self.add(hold.as_finding(Rank.CHANGE_HELD))
+            self.add_finding(hold.as_finding(Rank.CHANGE_HELD))
             return
-        self.add(hold.as_finding(Rank.CHANGE_HELD_WHILE_DOWN))
+        self.add_finding(hold.as_finding(Rank.CHANGE_HELD_WHILE_DOWN))
         failure = self.failure_on(hold.secret)
         if failure and self.service.is_job and not hold.waits:
             message = f"{failure.message}; {hold.message}"
@@ -232,39 +251,45 @@ class ServiceRollout:
         """Return whether the service cannot be counted on to run while a hold lasts."""
         if self.status.lacks_tasks:
             return True
-        if hold.waits and hold.reason.family != Family.GATE:
+        if hold.waits and hold.reason.family != ReasonFamily.GATE:
             return False  # all tasks are up, and the change follows shortly
-        if self.service.desired_tasks and any(b.dangling for b in self.bindings.values()):
+        if self.service.desired_tasks and any(
+            b.names_removed_secret for b in self.bindings.values()
+        ):
             return True  # no new task can start
         if not self.observed.crashing:
             return False
-        if hold.reason.family != Family.BLOCKED:
+        if hold.reason.family != ReasonFamily.BLOCKED:
             return True  # it is between two crashes
         # With `start-first`, the old tasks stay up while nodes refuse one new task after another.
-        loop = self.history.loop_to_report(self.context.now)
-        return loop is not None and not loop.latest.refused
+        loop = self.history.failure_loop_to_report(self.context.now)
+        return loop is not None and not loop.latest.failed_to_start
 
-    def defer(self, holds: Iterable[Hold]) -> None:
+    def defer_changes(self, holds: Iterable[Hold]) -> None:
         """Take the held changes out of ``ready``, and add their holds: the last for each secret."""
         held = {hold.secret: hold for hold in holds}
         self.ready = [binding for binding in self.ready if binding.name not in held]
         for hold in held.values():
             self.hold_change(hold)
 
-    def add_forced_notice(self, binding: Binding, despite: str) -> None:
+    defer = defer_changes  # released name
+
+    def add_override_notice(self, binding: Binding, despite: str) -> None:
         """Announce that an urgent change overrides a hold, which ``despite`` describes."""
         if not binding.is_expiring:
             return  # only an expiry is announced
         message = f"{binding.expiry_reason}, so it is rolled though {despite}"
-        self.notices.append(binding.held(Reason.FORCED_BY_EXPIRY, message))
+        self.notices.append(binding.make_hold(Reason.FORCED_BY_EXPIRY, message))
+
+    add_forced_notice = add_override_notice  # released name
 
     def forces(self, binding: Binding, despite: str) -> bool:
         """Return whether an expiring credential overrides a hold, and add the notice if so.
 
         Kept for programs that call it. The rules ask ``passes``, which changes nothing, and
-        then call ``add_forced_notice``.
+        then call ``add_override_notice``.
         """
-        self.add_forced_notice(binding, despite)
+        self.add_override_notice(binding, despite)
         return binding.is_expiring
 
 
@@ -277,7 +302,7 @@ def _usual_rank(state: State, reason: Reason) -> Rank:
         return Rank.ROLLOUT_HELD
     if reason == Reason.SERVICE_UNHEALTHY:
         return Rank.UNHEALTHY
-    return Rank.UNPLACED if reason.family == Family.BLOCKED else Rank.VERDICT
+    return Rank.UNPLACED if reason.family == ReasonFamily.BLOCKED else Rank.VERDICT
 
 
 @dataclass(slots=True, eq=False)
@@ -287,7 +312,7 @@ class _LeadingFindings(Mapping[str, ServiceCondition]):
 
     def __getitem__(self, secret: str) -> ServiceCondition:
         binding = self.bindings[secret]
-        shown = leading(self.findings[secret])
+        shown = top_ranked(self.findings[secret])
         return ServiceCondition(
             name=binding.service.name,
             version=binding.current.identity.version if binding.current else None,

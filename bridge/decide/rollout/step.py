@@ -6,37 +6,43 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.rollout.admitting.admission import admit
-from bridge.decide.rollout.admitting.deploys import gather_for_switch
+from bridge.decide.decision import Decision, independent_chains, merge_decisions
+from bridge.decide.rollout.admitting.admission import admit_changes
+from bridge.decide.rollout.admitting.deploys import coordinate_alias_switch
 from bridge.decide.rollout.admitting.waves import hold_later_waves
 from bridge.decide.rollout.assessing.proof import partly_proved_version
-from bridge.decide.rollout.assessing.status import assess
+from bridge.decide.rollout.assessing.status import assess_service
 from bridge.decide.rollout.binding.bindings import (
     Binding,
     bindings_by_service,
-    hold_conflicts,
-    rollback_instead,
+    fallback_rollback,
+    hold_conflicting_files,
 )
-from bridge.decide.rollout.binding.vault_service import held_after_seals, note_seals
+from bridge.decide.rollout.binding.vault_service import (
+    hold_vault_service_after_seal,
+    record_vault_seals,
+)
 from bridge.decide.rollout.reporting.conditions import (
     report_crash_loop,
     report_down,
-    report_given_up,
+    report_swarm_gave_up,
 )
-from bridge.decide.rollout.reporting.file_fields import answer_fields, fields_asked
+from bridge.decide.rollout.reporting.file_fields import (
+    answer_file_field_requests,
+    open_file_field_requests,
+)
 from bridge.decide.rollout.reporting.unrepaired import (
-    hold_beside_removed_secret,
-    report_held_failure,
+    hold_if_spec_has_removed_secret,
+    report_failing_while_held,
 )
-from bridge.decide.rollout.scheduler import schedule
+from bridge.decide.rollout.scheduler import schedule_updates
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.availability import follow_gap
-from bridge.decide.rollout.situations.own_outage import follow_outage
-from bridge.decide.rollout.situations.restarts import restart_marks, uptime_marks
-from bridge.decide.versions.aliases import Aliases, aliases_of
-from bridge.decide.versions.choose import unread_service
-from bridge.decide.versions.target import Target, missing_service
+from bridge.decide.rollout.situations.availability import track_downtime
+from bridge.decide.rollout.situations.own_outage import track_outage_after_update
+from bridge.decide.rollout.situations.restarts import record_restarts, record_uptimes
+from bridge.decide.versions.aliases import AliasState, alias_state_of
+from bridge.decide.versions.choose import unparsed_service_hold
+from bridge.decide.versions.target import SecretTarget, missing_service_message
 from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import RolloutStatus
@@ -45,7 +51,7 @@ from bridge.model.swarm.service import Service
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Services:
+class RolloutDecision:
     """The decision about all services that have or get a secret.
 
     Attributes:
@@ -60,82 +66,88 @@ class Services:
     users: Mapping[str, Sequence[ServiceRollout]]
     verifications: tuple[Verification, ...]
     moving: bool
-    aliases: Mapping[str, Aliases] = field(default_factory=dict)
+    aliases: Mapping[str, AliasState] = field(default_factory=dict)
 
 
-def move_services(
-    targets: Sequence[Target], requested: frozenset[str], context: Context
-) -> Services:
+def plan_rollouts(
+    targets: Sequence[SecretTarget], requested: frozenset[str], context: Context
+) -> RolloutDecision:
     """Return the status of each service, and the updates that are sent now.
 
     Args:
         requested: Names of the secrets for which this cycle carries out an operator's request.
     """
-    fields = fields_asked(targets, context)
+    fields = open_file_field_requests(targets, context)
     at_once = frozenset(name for name, refused in fields.items() if not refused)
     bound = bindings_by_service(targets, at_once, context)
-    bound |= held_after_seals(bound, context)
-    rollouts, users = _admitted(bound, targets, requested, context)
+    bound |= hold_vault_service_after_seal(bound, context)
+    rollouts, users = _assess_and_admit(bound, targets, requested, context)
     # A newer version may spare a service its rollback or repair, but only if it can have it now.
     # One fallback may hold up the change of another secret, which then falls back too.
-    while stranded := _stranded(rollouts):
+    while stranded := _fallbacks_for_held_services(rollouts):
         wake = {rollout.service.id: rollout.decision.wake for rollout in stranded}
         for rollout, fallbacks in stranded.items():
             bindings = {**rollout.bindings, **fallbacks}
-            bound[rollout.service.id] = bindings | hold_conflicts(bindings, context.swarm)
-        rollouts, users = _admitted(bound, targets, requested, context)
+            bound[rollout.service.id] = bindings | hold_conflicting_files(bindings, context.swarm)
+        rollouts, users = _assess_and_admit(bound, targets, requested, context)
         for rollout in rollouts:
             rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the fallback
     for rollout in rollouts:
-        hold_beside_removed_secret(rollout)
-        report_held_failure(rollout)
-    aliases = _gather_for_aliases(targets, users, context)
-    updates = Decision(chains=schedule(rollouts, context))
+        hold_if_spec_has_removed_secret(rollout)
+        report_failing_while_held(rollout)
+    aliases = _coordinate_alias_switches(targets, users, context)
+    updates = Decision(chains=schedule_updates(rollouts, context))
     gap_marks = []
     for rollout in rollouts:
         report_crash_loop(rollout)
-        report_given_up(rollout)
-        down_since, marks = follow_gap(rollout)
+        report_swarm_gave_up(rollout)
+        down_since, marks = track_downtime(rollout)
         gap_marks += marks
         if down_since is not None:
             report_down(rollout)
-        follow_outage(rollout, down_since)
-    general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
+        track_outage_after_update(rollout, down_since)
+    general = Decision(holds=tuple(_missing_service_holds(context))) + answer_file_field_requests(
         fields, users, context.swarm
     )
-    notes = (*note_seals(bound, context), *restart_marks(rollouts), *uptime_marks(rollouts))
-    general += Decision(chains=one_by_one(*notes, *gap_marks))
-    return Services(
+    notes = (
+        *record_vault_seals(bound, context),
+        *record_restarts(rollouts),
+        *record_uptimes(rollouts),
+    )
+    general += Decision(chains=independent_chains(*notes, *gap_marks))
+    return RolloutDecision(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
-        decision=total((general, *(rollout.decision for rollout in rollouts), updates)),
+        decision=merge_decisions((general, *(rollout.decision for rollout in rollouts), updates)),
         rollouts={rollout.service.name: rollout.status for rollout in rollouts},
         users=users,
         verifications=tuple(filter(None, (r.observed.verification for r in rollouts))),
-        moving=any(rollout.moving for rollout in rollouts),
+        moving=any(rollout.is_in_progress for rollout in rollouts),
         aliases=aliases,
     )
 
 
-def _admitted(
+def _assess_and_admit(
     bound: Mapping[str, Mapping[str, Binding]],
-    targets: Sequence[Target],
+    targets: Sequence[SecretTarget],
     requested: frozenset[str],
     context: Context,
 ) -> tuple[list[ServiceRollout], dict[str, list[ServiceRollout]]]:
     """Return all services with the changes that they may get, and the services of each secret."""
     rollouts = [
-        assess(s, bound[s.id], context) for s in _ordered_services(context) if s.id in bound
+        assess_service(s, bound[s.id], context) for s in _ordered_services(context) if s.id in bound
     ]
     users: dict[str, list[ServiceRollout]] = {target.secret.name: [] for target in targets}
     for rollout in rollouts:
         for name in rollout.bindings:
             users[name].append(rollout)
-    admit(rollouts, requested, context)
+    admit_changes(rollouts, requested, context)
     hold_later_waves(rollouts, users, context)
     return rollouts, users
 
 
-def _stranded(rollouts: Sequence[ServiceRollout]) -> dict[ServiceRollout, dict[str, Binding]]:
+def _fallbacks_for_held_services(
+    rollouts: Sequence[ServiceRollout],
+) -> dict[ServiceRollout, dict[str, Binding]]:
     """Return the services that a hold keeps on a failed version or a broken spec.
 
     Each comes with its rollbacks and repairs, by secret.
@@ -151,21 +163,21 @@ def _stranded(rollouts: Sequence[ServiceRollout]) -> dict[ServiceRollout, dict[s
                 continue  # the hold concerns the present version, which is being replaced
             if hold.reason in (Reason.LOOKING_AGAIN, Reason.WISHED):
                 continue  # these end within seconds, and a rollback would restart tasks twice
-            if rollback := rollback_instead(rollout.bindings[hold.secret], rollout.context.swarm):
+            if rollback := fallback_rollback(rollout.bindings[hold.secret], rollout.context.swarm):
                 stranded.setdefault(rollout, {})[hold.secret] = rollback
     return stranded
 
 
-def _gather_for_aliases(
-    targets: Sequence[Target], users: Mapping[str, Sequence[ServiceRollout]], context: Context
-) -> dict[str, Aliases]:
+def _coordinate_alias_switches(
+    targets: Sequence[SecretTarget], users: Mapping[str, Sequence[ServiceRollout]], context: Context
+) -> dict[str, AliasState]:
     by_name = {}
     for target in targets:
         if target.secret.aliases:
             partly_proved = partly_proved_version(target, users[target.secret.name], context)
-            by_name[target.secret.name] = aliases_of(target, context, partly_proved)
+            by_name[target.secret.name] = alias_state_of(target, context, partly_proved)
     for name, aliases in by_name.items():
-        gather_for_switch(name, aliases, users[name])
+        coordinate_alias_switch(name, aliases, users[name])
     return by_name
 
 
@@ -184,6 +196,11 @@ def _missing_service_holds(context: Context) -> Iterator[Hold]:
             name = mapping.service
             if name in swarm.service_by_name:
                 continue
-            message = missing_service(name, secret, swarm, context.instance)
+            message = missing_service_message(name, secret, swarm, context.instance)
             missing = Hold(secret=secret.name, reason=reason, message=message, service=name)
-            yield unread_service(secret.name, name, swarm) or missing
+            yield unparsed_service_hold(secret.name, name, swarm) or missing
+
+
+# Former names, which are released.
+Services = RolloutDecision
+move_services = plan_rollouts

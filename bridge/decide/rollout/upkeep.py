@@ -5,62 +5,72 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.hand_made import name_marks
-from bridge.decide.rollout.assessing.first_tasks import failed_alias_marks, first_task_marks
+from bridge.decide.decision import Decision, independent_chains, merge_decisions
+from bridge.decide.hand_made import record_hand_made_names
+from bridge.decide.rollout.assessing.first_tasks import (
+    quarantine_failed_alias_version,
+    quarantine_on_first_task_failure,
+)
 from bridge.decide.rollout.assessing.proof import proved_version
-from bridge.decide.rollout.binding.chosen import chosen_marks
+from bridge.decide.rollout.binding.operator_rollbacks import record_operator_rollbacks
 from bridge.decide.rollout.confirmation import (
-    services_in_doubt,
-    why_withheld,
+    services_blocking_confirmation,
+    why_unconfirmed,
     withhold_confirmation,
 )
-from bridge.decide.rollout.judging.records import blocks_over, records_over
+from bridge.decide.rollout.judging.records import drop_abandoned_records, drop_obsolete_blocks
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.placement import has_had_no_node
-from bridge.decide.rollout.step import Services
-from bridge.decide.versions.approvals import is_spent
-from bridge.decide.versions.choose import Versions
-from bridge.decide.versions.damaged import is_lifted
+from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node
+from bridge.decide.rollout.step import RolloutDecision
+from bridge.decide.versions.approvals import is_approval_spent
+from bridge.decide.versions.choose import VersionDecision
+from bridge.decide.versions.damaged import is_damage_approved
 from bridge.decide.versions.marks import (
     deletion_marks,
-    failing_marks,
-    removed_service_marks,
-    restore_marks,
+    drop_removed_service_labels,
+    quarantine_failing_generation,
+    quarantine_lost_in_restore,
     unused_marks,
 )
-from bridge.decide.versions.operators import let_go
-from bridge.decide.versions.prune import prune
-from bridge.decide.versions.stack_owned import stack_releases
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.operators import plan_unconfigured_requests
+from bridge.decide.versions.prune import plan_pruning
+from bridge.decide.versions.stack_owned import detach_from_stacks
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import masked_marks
-from bridge.model.stored.requests import APPROVED, Approval, Do
-from bridge.model.stored.unconfirmed import Unconfirmed
+from bridge.model.stored.requests import APPROVED, Approval, RequestCommand
+from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.labels import ASKED, GOOD, REFUSED, UNCONFIRMED
+from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONFIRMED
 
 
-def keep_up(versions: Versions, services: Services, context: Context) -> Decision:
+def plan_labels_and_pruning(
+    versions: VersionDecision, services: RolloutDecision, context: Context
+) -> Decision:
     """Return the label writes and removals for all secrets, including unconfigured ones."""
     cleanup = Decision(
-        chains=(*let_go(context), *removed_service_marks(context.instance, context.swarm))
+        chains=(
+            *plan_unconfigured_requests(context),
+            *drop_removed_service_labels(context.instance, context.swarm),
+        )
     )
-    releases = Decision(chains=one_by_one(*stack_releases(context.instance, context.swarm)))
+    releases = Decision(
+        chains=independent_chains(*detach_from_stacks(context.instance, context.swarm))
+    )
     per_secret = (
         _upkeep_of_secret(
             target, services.users[target.secret.name], context, frozen=versions.frozen
         )
         for target in versions.targets
     )
-    return total((releases, *per_secret, cleanup))
+    return merge_decisions((releases, *per_secret, cleanup))
 
 
 def _upkeep_of_secret(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context, *, frozen: bool
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context, *, frozen: bool
 ) -> Decision:
     """Return the label writes and removals for one secret.
 
@@ -69,45 +79,48 @@ def _upkeep_of_secret(
     """
     swarm = context.swarm
     hand_made = context.hand_made_of(target.secret.source)
-    good = list(good_mark(target, rollouts, context))
+    good = list(mark_good_if_proved(target, rollouts, context))
     marks = (
         *good,
-        *first_task_marks(target, rollouts, context),
-        *failed_alias_marks(target, rollouts, context),
-        *records_over(target, rollouts, context),
-        *commands_over(target, rollouts, context),
-        *restore_marks(target, context.now),
-        *failing_marks(target, context.now),
+        *quarantine_on_first_task_failure(target, rollouts, context),
+        *quarantine_failed_alias_version(target, rollouts, context),
+        *drop_abandoned_records(target, rollouts, context),
+        *drop_completed_commands(target, rollouts, context),
+        *quarantine_lost_in_restore(target, context.now),
+        *quarantine_failing_generation(target, context.now),
         *unused_marks(target, swarm, context.now, has_hand_made=bool(hand_made)),
-        *name_marks(target.own, hand_made),
-        *blocks_over(target, rollouts),
-        *chosen_marks(target, context),
-        *_unmasked_marks(target, context),
+        *record_hand_made_names(target.all_versions, hand_made),
+        *drop_obsolete_blocks(target, rollouts),
+        *record_operator_rollbacks(target, context),
+        *_mask_leaked_label_values(target, context),
     )
-    pruning = prune(target, swarm, context.desired.retain, context.now)
-    chains = one_by_one(*marks)
+    pruning = plan_pruning(target, swarm, context.desired.retain, context.now)
+    chains = independent_chains(*marks)
     if not frozen:
-        chains += one_by_one(*deletion_marks(target), *pruning.removals)
-    chains += (*_verdict_notes(target, context), *approvals_over(target, swarm.approvals, swarm))
+        chains += independent_chains(*deletion_marks(target), *pruning.removals)
+    chains += (
+        *_store_or_drop_content_verdict(target, context),
+        *drop_spent_approval(target, swarm.approvals, swarm),
+    )
     wake = (*pruning.wake, *_deletion_times(target, context))
     withheld = withhold_confirmation(target, rollouts, context, [mark.secret_id for mark in good])
-    return (Decision(chains=chains, wake=wake) + withheld).about(target.secret.name)
+    return (Decision(chains=chains, wake=wake) + withheld).for_secret(target.secret.name)
 
 
-def _unmasked_marks(target: Target, context: Context) -> Iterator[Annotate]:
+def _mask_leaked_label_values(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Rewrite the marks in which an earlier release has stored a part of a value (I6).
 
     The action has no labels of its own, since every write masks the marks that it finds. So it
     cannot bring back one that another action of this cycle drops.
     """
-    for version in target.own:
+    for version in target.all_versions:
         secret = context.swarm.secret_by_id.get(version.id)
         if secret and masked_marks(secret.labels):
             why = "a label quoted part of a value, which is now masked"
-            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why)
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why)
 
 
-def _verdict_notes(target: Target, context: Context) -> tuple[Chain, ...]:
+def _store_or_drop_content_verdict(target: SecretTarget, context: Context) -> tuple[Chain, ...]:
     """Store a verdict on refused content in the swarm, or drop one that is outdated.
 
     A restarted process must know the verdict, or it would read the value again.
@@ -117,79 +130,90 @@ def _verdict_notes(target: Target, context: Context) -> tuple[Chain, ...]:
     name = target.secret.name
     stored = context.swarm.verdicts.get(name)
     remembered = context.memory.verdicts.get(name)
-    if remembered and is_lifted(remembered, name, target.own, context.swarm):
+    if remembered and is_damage_approved(remembered, name, target.all_versions, context.swarm):
         remembered = None
     if remembered and remembered != stored and remembered.identity == target.current:
         put = {f"{REFUSED}{name}": remembered.write()}
         why = f"{name} is refused: {remembered.message}"
-        return one_by_one(NoteState(name, put, {}, remembered.reason, why))
+        return independent_chains(NoteState(name, put, {}, remembered.reason, why))
     if stored is None or target.current is None:
         return ()
     why = f"{name} has something newer than what was refused"
-    if is_lifted(stored, name, target.own, context.swarm):
+    if is_damage_approved(stored, name, target.all_versions, context.swarm):
         why = f"version {stored.identity.version} of {name} is approved"
     elif stored.identity == target.current and stored.shape == target.secret.content.shape:
         return ()  # it still applies
     drop = {f"{REFUSED}{name}": stored.write()}
-    return one_by_one(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
+    return independent_chains(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
 
 
-def _deletion_times(target: Target, context: Context) -> list[float]:
+def _deletion_times(target: SecretTarget, context: Context) -> list[float]:
     """Return the times at which Vault deletes versions (``delete_version_after``)."""
-    document = context.vault.at(target.secret.source)
+    document = context.vault.result_for(target.secret.source)
     if not isinstance(document, KvDocument):
         return []
     return [v.deletion_time for v in document.versions.values() if v.deletion_time is not None]
 
 
-def good_mark(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+def mark_good_if_proved(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Mark the newest version good once its services have proved it."""
     if version := proved_version(target, rollouts, context):
         why = "it is good: every service runs it and has stayed up"
-        if absent := [r.service.name for r in rollouts if has_had_no_node(r, version)]:
+        if absent := [r.service.name for r in rollouts if is_untried_for_lack_of_node(r, version)]:
             why += f", apart from {', '.join(absent)}, which cannot be scheduled"
         put = {GOOD: timestamp(context.now)}
         reason = Reason.CONVERGED
-        names = services_in_doubt(version, rollouts)
+        names = services_blocking_confirmation(version, rollouts)
         drop = frozenset({UNCONFIRMED} if version.unconfirmed and not names else ())
         if names:
             # One write has both labels, so that no crash leaves the version confirmed (I10).
-            put[UNCONFIRMED] = Unconfirmed(names).write()
+            put[UNCONFIRMED] = UnconfirmedServices(names).write()
             reason = Reason.KIND_UNKNOWN
-            why = why_withheld(names)
-        yield Annotate.on(version, reason=reason, why=why, put=put, drop=drop)
+            why = why_unconfirmed(names)
+        yield Annotate.for_version(version, reason=reason, why=why, put=put, drop=drop)
 
 
-def commands_over(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+def drop_completed_commands(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Drop the commands that all services have followed; until then evidence names the operator."""
-    commanded = [version for version in target.own if version.asked]
-    if not commanded or context.swarm.blind:
+    commanded = [version for version in target.all_versions if version.asked]
+    if not commanded or context.swarm.has_unparsed_objects:
         return
-    if context.swarm.wish_to(Do.ROTATE, target.secret.name):
+    if context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name):
         return  # the label may be the answer to that request
-    if all(r.reruns or _has_settled(r, target) for r in rollouts):
+    if all(r.is_treated_as_job or _has_finished_rollouts(r, target) for r in rollouts):
         why = "what an operator asked for is done"
         for version in commanded:
-            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ASKED}))
+            yield Annotate.for_version(
+                version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({OPERATOR_REQUEST})
+            )
 
 
-def _has_settled(rollout: ServiceRollout, target: Target) -> bool:
+def _has_finished_rollouts(rollout: ServiceRollout, target: SecretTarget) -> bool:
     service_id, files = rollout.service.id, rollout.bindings[target.secret.name].files
-    wanted = target.for_service(service_id)
+    wanted = target.version_for_service(service_id)
     has_wanted = wanted is None or all(ref.secret_id == wanted.id for ref in files.references)
-    return has_wanted and not any(version.is_rolling_to(service_id) for version in target.own)
+    return has_wanted and not any(
+        version.is_rolling_to(service_id) for version in target.all_versions
+    )
 
 
-def approvals_over(
-    target: Target, approvals: Mapping[str, Approval], swarm: SwarmView | None = None
+def drop_spent_approval(
+    target: SecretTarget, approvals: Mapping[str, Approval], swarm: SwarmView | None = None
 ) -> Iterator[Chain]:
     """Drop an approval that is spent. Without ``swarm``, no service counts as waiting for it."""
     swarm = swarm or SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
     name, approval = target.secret.name, approvals.get(target.secret.name)
-    if approval and is_spent(approval, target.mirrors, swarm):
+    if approval and is_approval_spent(approval, target.mirrors, swarm):
         why = f"the approval of version {approval.version} of {name} no longer applies"
         yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)
+
+
+# Former names, which are released.
+keep_up = plan_labels_and_pruning
+good_mark = mark_good_if_proved
+commands_over = drop_completed_commands
+approvals_over = drop_spent_approval

@@ -18,16 +18,16 @@ from dataclasses import dataclass
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.progress import Progress
-from bridge.decide.services.trials import trial_of
-from bridge.decide.services.workers import proving_time, shortest_regular_run
-from bridge.model.cycle.memory import Watch
+from bridge.decide.services.progress import RolloutProgress
+from bridge.decide.services.trials import alias_trial_of
+from bridge.decide.services.workers import run_seconds_needed_for_proof, shortest_regular_run
+from bridge.model.cycle.memory import TaskWatch
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import timestamp
 
 
 @dataclass(frozen=True, order=True, slots=True)
-class Proof:
+class ProofDeadline:
     """The time at which a task's life proves the candidates, and the message until then."""
 
     at: float = 0.0
@@ -35,67 +35,69 @@ class Proof:
 
 
 def bake_ends_at(
-    service: Service, candidates: Collection[str], watch: Watch, context: Context
+    service: Service, candidates: Collection[str], watch: TaskWatch, context: Context
 ) -> float:
     """Return the end of the bake. The time in rollouts that a deploy cut short counts too."""
     earlier = 0.0
     if context.memory.trials:
-        versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)
-        earlier = min((trial_of(service, v, context).earlier for v in versions), default=0.0)
+        versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
+        earlier = min((alias_trial_of(service, v, context).earlier for v in versions), default=0.0)
     return watch.since + max(0.0, context.rollout.bake - earlier)
 
 
-def proof_of(
+def proof_deadline_of(
     service: Service,
     candidates: Collection[str],
-    progress: Progress,
-    watch: Watch,
+    progress: RolloutProgress,
+    watch: TaskWatch,
     context: Context,
-) -> Proof:
+) -> ProofDeadline:
     """Return the longest proof that any of some versions needs on a service."""
-    versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)
+    versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
     unproven = frozenset(
-        v.id for v in versions if not (v.may_be_followed or v.has_baked(service.id))
+        v.id for v in versions if not (v.is_rollout_complete or v.has_baked(service.id))
     )
     if not unproven or not service.desired_tasks:
-        return Proof()  # a rollback or a repair brings a proven version
+        return ProofDeadline()  # a rollback or a repair brings a proven version
     settings, runs = context.rollout, progress.runs
     up_since = min(watch.up_since.values(), default=watch.since)
-    proofs = [Proof()]
+    proofs = [ProofDeadline()]
 
-    if settings.awaits_check(service.unhealthy_after):
+    if settings.health_proof_outlasts_bake(service.unhealthy_after):
         # No task of a worker may get that old, so its regular runs count as one life.
         began = min(up_since, watch.since) if runs.regular else up_since
         cause = f"its health check may need {service.unhealthy_after:g} s to find a fault"
-        proofs.append(_stay_up(began + service.unhealthy_after, cause))
+        proofs.append(_proof_by_uptime(began + service.unhealthy_after, cause))
 
     shortest = shortest_regular_run(runs.usual)
     if runs.usual <= settings.timeout and shortest > settings.bake:
         cause = f"it counts as a worker whose runs take {runs.usual:g} s"
-        proofs.append(_stay_up(min(up_since, watch.since) + shortest, cause))
+        proofs.append(_proof_by_uptime(min(up_since, watch.since) + shortest, cause))
 
-    if run := proving_time(service, unproven, runs, context):
+    if run := run_seconds_needed_for_proof(service, unproven, runs, context):
         starts = (task.seen for task in progress.starts.tasks if task.running)
         until = max(up_since, min(starts, default=0.0)) + run
         note = "waiting for a run on this version to end"
         if run < inf:
             note += f", at most until {timestamp(until)}"
-        note += _why_so_long(service, run, settings.timeout)
-        proofs.append(Proof(until, note))
+        note += _long_proof_explanation(service, run, settings.timeout)
+        proofs.append(ProofDeadline(until, note))
     return max(proofs)
 
 
-def _why_so_long(service: Service, run: float, timeout: float) -> str:
+def _long_proof_explanation(service: Service, run: float, timeout: float) -> str:
     """Return the sentences that explain a proof beyond ``rollout.timeout``; else empty."""
     if run == inf and service.restart_delay > timeout:
         return f". The next one follows its restart delay of {service.restart_delay:g} s"
     if not timeout < run < inf:
         return ""
     why = f". That outlasts rollout.timeout, since a run has taken {run / 2:.0f} s before"
-    if service.declared is None:
+    if service.configured_kind is None:
         why += ". If its tasks should stay up, give it `kind: server`"
     return why
 
 
-def _stay_up(until: float, cause: str) -> Proof:
-    return Proof(until, f"the bridge watches the service until {timestamp(until)}, since {cause}")
+def _proof_by_uptime(until: float, cause: str) -> ProofDeadline:
+    return ProofDeadline(
+        until, f"the bridge watches the service until {timestamp(until)}, since {cause}"
+    )

@@ -48,15 +48,15 @@ from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile
-from bridge.model.swarm.service import Reference, Service, is_in_the_way
-from bridge.model.swarm.spec import FileEdit, Swap, moved
+from bridge.model.swarm.service import Reference, Service, targets_conflict
+from bridge.model.swarm.spec import FileEdit, Swap, references_after_swap
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.text.suggestions import nearest
+from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.names import is_hand_made, name_of_file
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Files:
+class ServiceFiles:
     """The files of one secret in one service.
 
     Attributes:
@@ -81,20 +81,26 @@ class Files:
     drops: frozenset[str] = frozenset()
 
     @property
-    def needs(self) -> dict[str, str]:
+    def needed_files(self) -> dict[str, str]:
         """The version's file that each target needs; the empty name without ``files``."""
         kept = (ref for ref in self.references if ref.target not in self.drops)
         needed = {ref.target: self.becomes.get(ref.target, ref.file) for ref in kept}
         return needed | {file.target or "": file.file for file in self.adds}
 
-    def swap(
+    needs = needed_files  # released name
+
+    def swap_to(
         self, name: str, to_id: str, to_name: str, files: Mapping[str, StoredFile] | None = None
     ) -> Swap:
         """Return the swap that moves the references to a version with all needed ``files``."""
         ids = (secret_id for ref in self.references for secret_id in (ref.secret_id, ref.docker_id))
-        needed = {target: files[file] for target, file in self.needs.items()} if files else {}
+        needed = (
+            {target: files[file] for target, file in self.needed_files.items()} if files else {}
+        )
         # Without ``files`` the version is its own file, unless only an alias is left of it.
-        is_plain = not any(self.needs.values()) and all(f.id == to_id for f in needed.values())
+        is_plain = not any(self.needed_files.values()) and all(
+            f.id == to_id for f in needed.values()
+        )
         return Swap(
             secret=name,
             to_id=to_id,
@@ -108,16 +114,18 @@ class Files:
             drops=self.drops,
         )
 
+    swap = swap_to  # released name
 
-class _Match(NamedTuple):
-    """The edits and additions that entries stand for; ``asks`` if an entry is ambiguous."""
+
+class _EntryMatch(NamedTuple):
+    """The edits and additions that entries stand for; ``is_ambiguous`` if an entry is ambiguous."""
 
     edits: tuple[FileEdit, ...] = ()
     adds: tuple[FileFields, ...] = ()
-    asks: bool = False
+    is_ambiguous: bool = False
 
 
-def files_of(
+def service_files_of(
     service: Service,
     name: str,
     files: tuple[FileFields, ...],
@@ -127,7 +135,7 @@ def files_of(
     *,
     named: Collection[str] = ("",),
     former_names: Mapping[str, str] | None = None,
-) -> Files:
+) -> ServiceFiles:
     """Return the files that a service has, or should have, of a secret.
 
     Args:
@@ -140,18 +148,18 @@ def files_of(
     """
     references = service.references_to(own)
     if hold := _unknown_file_hold(service, name, files, named):
-        return Files(references=references, hold=hold)
+        return ServiceFiles(references=references, hold=hold)
     if not files:
-        return Files(references=references)
+        return ServiceFiles(references=references)
 
     by_file = _entries_by_file(name, files, named)
     taken_over: dict[str, str] = {}  # the file that replaces each hand-made or renamed secret
     for file, entries in by_file.items():
         has = any(ref.file == file for ref in references)
         names = _current_and_former_names(name, file, former_names or {})
-        ids = _hand_made_ids(service, names, entries, own, swarm, unmapped, has=has)
+        ids = _hand_made_ids(service, names, entries, own, swarm, unmapped, has_file=has)
         if isinstance(ids, Hold):
-            return Files(references=references, hold=replace(ids, secret=name))
+            return ServiceFiles(references=references, hold=replace(ids, secret=name))
         taken_over |= dict.fromkeys(ids | _renamed_ids(service, entries, unmapped), file)
     if taken_over:
         references = service.references_to(own | taken_over.keys())
@@ -163,9 +171,9 @@ def files_of(
         becomes[ref.target] = claimed.get(ref.target, present_file)
     drops = frozenset(target for target, file in becomes.items() if file not in named)
     matched = _with_edits(
-        service, name, by_file, Files(references=references, becomes=becomes, drops=drops)
+        service, name, by_file, ServiceFiles(references=references, becomes=becomes, drops=drops)
     )
-    return matched if matched.hold else _with_engine_limits(service, name, matched, swarm)
+    return matched if matched.hold else _with_conflict_checks(service, name, matched, swarm)
 
 
 def _current_and_former_names(
@@ -181,7 +189,7 @@ def _unknown_file_hold(
     configured = [file for file in named if file]
     for entry in files:
         if entry.file and entry.file not in configured:
-            if suggestion := nearest(entry.file, configured):
+            if suggestion := closest_name(entry.file, configured):
                 hint = f"did you mean {suggestion}?"
             else:
                 hint = f"it has {', '.join(configured) or 'no `files`'}"
@@ -221,8 +229,8 @@ def _with_target(file: FileFields, name: str) -> FileFields:
 
 
 def _with_edits(
-    service: Service, name: str, by_file: Mapping[str, tuple[FileFields, ...]], files: Files
-) -> Files:
+    service: Service, name: str, by_file: Mapping[str, tuple[FileFields, ...]], files: ServiceFiles
+) -> ServiceFiles:
     """Return the files with the edits and additions that the entries stand for."""
     edits, adds, hold = files.edits, files.adds, None
     for file, entries in by_file.items():
@@ -231,14 +239,16 @@ def _with_edits(
         match = _match_entries(references, entries, stem)
         edits += match.edits
         adds += tuple(_with_target(add, name) if file else add for add in match.adds)
-        if match.asks:
+        if match.is_ambiguous:
             hold = replace(_ambiguous_target_hold(service, stem, references), secret=name)
     files = replace(files, edits=edits, adds=adds, hold=hold)
     changes = _describe_changes(files)
     return replace(files, changes=changes) if changes else files
 
 
-def _with_engine_limits(service: Service, name: str, files: Files, swarm: SwarmView) -> Files:
+def _with_conflict_checks(
+    service: Service, name: str, files: ServiceFiles, swarm: SwarmView
+) -> ServiceFiles:
     """Return the files with a hold for a new conflict, and a notice of shared owner and mode."""
     if files.references and not files.adds and not files.changes:
         # No file changes. A conflict that exists already is no reason to hold a rollout.
@@ -246,25 +256,26 @@ def _with_engine_limits(service: Service, name: str, files: Files, swarm: SwarmV
         shared = _shared_fields_notice(by_file)
         return replace(files, shared=shared) if shared else files
     # Try the swap out. Each file's name stands in for the id of its future Docker secret.
-    new = {file: StoredFile(file, "") for file in files.needs.values()}
-    swap = files.swap(name, "", "", new)
+    new = {file: StoredFile(file, "") for file in files.needed_files.values()}
+    swap = files.swap_to(name, "", "", new)
     before = [ref.write() for ref in service.references]
-    after = tuple(map(Reference.read, moved(before, swap)))
+    after = tuple(map(Reference.read, references_after_swap(before, swap)))
     shared = _shared_fields_notice((ref.secret_id, ref) for ref in after if ref.secret_id in new)
-    return replace(files, hold=obstacle(service, swap, after, swarm), shared=shared)
+    return replace(files, hold=file_conflict_hold(service, swap, after, swarm), shared=shared)
 
 
 def _match_entries(
     references: tuple[Reference, ...], files: tuple[FileFields, ...], name: str
-) -> _Match:
+) -> _EntryMatch:
     """Return the reference that each entry means. The module's docstring has the reasons."""
     targets = {ref.target for ref in references}
     if len(files) == 1 and files[0].target is None and references:
         if len(targets) == 1:  # the only reference
-            return _Match((FileEdit(references[0].target, files[0]),))
+            return _EntryMatch((FileEdit(references[0].target, files[0]),))
         if name in targets:  # the default target, among several
-            return _Match((FileEdit(name, files[0]),))
-        return _Match(asks=not files[0].says_nothing)  # ambiguous, if there are fields to apply
+            return _EntryMatch((FileEdit(name, files[0]),))
+        # ambiguous, if there are fields to apply
+        return _EntryMatch(is_ambiguous=not files[0].is_empty)
     edits: list[FileEdit] = []
     adds: list[FileFields] = []
     for file in files:
@@ -274,7 +285,7 @@ def _match_entries(
             edits.append(FileEdit(references[0].target, file))
         else:  # no reference can be meant without guessing
             adds.append(file)
-    return _Match(tuple(edits), tuple(adds))
+    return _EntryMatch(tuple(edits), tuple(adds))
 
 
 def _ambiguous_target_hold(service: Service, name: str, references: tuple[Reference, ...]) -> Hold:
@@ -293,13 +304,13 @@ def _hold(service: Service, name: str, message: str, reason: Reason = Reason.TAR
 # --- descriptions --------------------------------------------------------------------------------
 
 
-def _describe_changes(files: Files) -> tuple[str, ...]:
+def _describe_changes(files: ServiceFiles) -> tuple[str, ...]:
     """Describe each difference between the references and the configuration."""
     changes: dict[str, None] = {}
     references = files.references
     several = len(references) + len(files.adds) > 1
     for edit in files.edits:
-        if edit.file.says_nothing:
+        if edit.file.is_empty:
             continue
         for ref in references:
             if ref.target == edit.at:
@@ -355,7 +366,7 @@ def _hand_made_ids(
     swarm: SwarmView,
     unmapped: AbstractSet[str],
     *,
-    has: bool,
+    has_file: bool,
 ) -> frozenset[str] | Hold:
     """Return the ids of the hand-made secrets to take over, or a hold.
 
@@ -364,20 +375,20 @@ def _hand_made_ids(
 
     Args:
         names: The file's own name, then its former ones.
-        has: Whether the service already has this file from one of the bridge's versions.
+        has_file: Whether the service already has this file from one of the bridge's versions.
     """
     name = names[0]
     named = [ref for ref in _references_named(service, names) if ref.secret_id not in own]
     if not named:
         return frozenset()
     candidates = [
-        ref for ref in named if ref.secret_id in unmapped or not swarm.is_a_bridges(ref.secret_id)
+        ref for ref in named if ref.secret_id in unmapped or not swarm.is_managed(ref.secret_id)
     ]
     targets = {file.target for file in files if file.target is not None}
     if targets:
         # The engine refuses two references with one target, so its occupant must be replaced.
         return frozenset(ref.secret_id for ref in candidates if ref.target in targets)
-    if has:
+    if has_file:
         return frozenset()  # an entry without a target means the file that the service has
     if not candidates:
         # Every secret with such a name belongs to a bridge, and is not this one's to move.
@@ -386,7 +397,7 @@ def _hand_made_ids(
 
 
 def _references_named(service: Service, names: Iterable[str]) -> Iterable[Reference]:
-    return dict.fromkeys(ref for name in names for ref in service.named_as_by_hand(name))
+    return dict.fromkeys(ref for name in names for ref in service.references_named_like(name))
 
 
 def _renamed_ids(
@@ -421,7 +432,7 @@ def _choose_hand_made(
 
 
 def _not_owned_hold(service: Service, name: str, ref: Reference, swarm: SwarmView) -> Hold:
-    version = swarm.mirror_by_id.get(ref.secret_id)
+    version = swarm.version_by_id.get(ref.secret_id)
     owner, steps = "another bridge", USUAL_STEPS[Reason.NOT_OWNED]
     if version:
         owner = f"the bridge `{version.instance}`"
@@ -434,7 +445,7 @@ def _not_owned_hold(service: Service, name: str, ref: Reference, swarm: SwarmVie
 # --- conflicts between files ---------------------------------------------------------------------
 
 
-def obstacle(
+def file_conflict_hold(
     service: Service, swap: Swap, after: tuple[Reference, ...], swarm: SwarmView
 ) -> Hold | None:
     """Return a hold if a swap would create a new conflict between two files of a service.
@@ -443,17 +454,17 @@ def obstacle(
         after: The service's references after the swap.
     """
     before = service.references
-    existing = {frozenset({a.file_name, b.file_name}) for a, b in _clashes(before)}
-    for one, other in _clashes(after):
+    existing = {frozenset({a.file_name, b.file_name}) for a, b in _conflicting_pairs(before)}
+    for one, other in _conflicting_pairs(after):
         if frozenset({one.file_name, other.file_name}) not in existing:
             return _target_taken_hold(service, swap, one, other, swarm)
     return None
 
 
-def _clashes(references: Iterable[Reference]) -> Iterator[tuple[Reference, Reference]]:
+def _conflicting_pairs(references: Iterable[Reference]) -> Iterator[tuple[Reference, Reference]]:
     """Yield the pairs of references whose files have one path, or lie one inside the other."""
     for one, other in combinations(references, 2):
-        if is_in_the_way(one.file_name, other.file_name):
+        if targets_conflict(one.file_name, other.file_name):
             yield one, other
 
 
@@ -466,9 +477,15 @@ def _target_taken_hold(
     if theirs.secret_id in new:
         message = f"{service.name} cannot have both {one.target} and {other.target}"
         return _hold(service, swap.secret, message)
-    if swarm.is_a_bridges(theirs.secret_id) and is_hand_made(swap.secret, theirs.secret_name):
+    if swarm.is_managed(theirs.secret_id) and is_hand_made(swap.secret, theirs.secret_name):
         return _not_owned_hold(service, swap.secret, theirs, swarm)
     message = f"{service.name} has the secret {theirs.secret_name} under the target {theirs.target}"
     if ours.target != theirs.target:
         message += f", which cannot be beside {ours.target}"
     return _hold(service, swap.secret, message)
+
+
+# Former names, which are released.
+Files = ServiceFiles
+files_of = service_files_of
+obstacle = file_conflict_hold

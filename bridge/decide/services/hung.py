@@ -15,19 +15,21 @@ from __future__ import annotations
 
 import re
 
-from bridge.decide.services.observed import Observed
+from bridge.decide.services.observed import ServiceObservation
 from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service, UpdateState
 
-PATIENCE = 5.0
+STALL_TOLERANCE = 5.0
 """Seconds without progress that are allowed on top of the engine's own monitor and delay."""
 
 _BLAMED_TASK = re.compile(r"\btask (\w+)$")
-_MAY_HANG = frozenset((None, UpdateState.UPDATING))
+_STATES_THAT_MAY_HANG = frozenset((None, UpdateState.UPDATING))
 
 
-def wake_of(service: Service, observed: Observed, started_at: str) -> WakeUpdater | None:
+def wake_updater_action(
+    service: Service, observed: ServiceObservation, started_at: str
+) -> WakeUpdater | None:
     """Return the write that wakes a hung updater, once for each rollout and set of dead nodes.
 
     Args:
@@ -35,14 +37,14 @@ def wake_of(service: Service, observed: Observed, started_at: str) -> WakeUpdate
     """
     progress = observed.progress
     reason = Reason.NODE_LOST
-    if is_excused(service, observed):
+    if is_paused_without_failure(service, observed):
         # Any write makes the engine resume a paused update.
         causes, fate = [_blamed_task_id(service)], "was lost with its node"
-        if _worker_exited(service, observed):
+        if _blamed_task_is_worker_exit(service, observed):
             reason, fate = Reason.ROLLING, "exited with 0, as on the former version"
         why = f"its update was paused for a task that {fate}; {progress.text}"
     else:
-        causes = sorted({task.node for task in observed.tasks if task.ghost})
+        causes = sorted({task.node for task in observed.tasks if task.is_stranded_on_lost_node})
         if not (causes and _is_stalled(service, observed)):
             return None
         nodes = "a node" if len(causes) == 1 else "nodes"
@@ -60,44 +62,46 @@ def wake_of(service: Service, observed: Observed, started_at: str) -> WakeUpdate
     )
 
 
-def _is_stalled(service: Service, observed: Observed) -> bool:
+def _is_stalled(service: Service, observed: ServiceObservation) -> bool:
     """Return whether an unfinished update has stopped making progress."""
-    if observed.progress.converged or service.update not in _MAY_HANG:
+    if observed.progress.converged or service.update not in _STATES_THAT_MAY_HANG:
         return False
     for task in observed.tasks:
-        if task.live and not task.lost and (task.state != "running" or task.ending):
+        if task.live and not task.lost and (task.state != "running" or task.should_stop):
             return False  # a task on a working node is still starting or stopping
-    return observed.watch.idle >= service.monitor + service.delay + PATIENCE
+    return observed.watch.idle >= service.monitor + service.delay + STALL_TOLERANCE
 
 
-def is_excused(service: Service, observed: Observed) -> bool:
+def is_paused_without_failure(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine paused the update for a task that did not fail."""
     if service.update != UpdateState.PAUSED:
         return False
-    return ended_with_its_node(service, observed) or _worker_exited(service, observed)
+    return blamed_task_lost_its_node(service, observed) or _blamed_task_is_worker_exit(
+        service, observed
+    )
 
 
-def _worker_exited(service: Service, observed: Observed) -> bool:
+def _blamed_task_is_worker_exit(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine names a worker's exit with 0; one short run is no verdict."""
     return _blamed_task_id(service) in observed.progress.runs.exited
 
 
-def exited_regularly(service: Service, observed: Observed) -> bool:
+def blamed_task_exited_regularly(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine paused or rolled back for the regular exit of a worker."""
     return _blamed_task_id(service) in observed.progress.runs.regular
 
 
-def run_has_ended(service: Service, observed: Observed) -> bool:
+def blamed_task_exited_with_0(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine paused or rolled back for a task that exited with 0."""
     task_id = _blamed_task_id(service)
     return any(task.id == task_id and task.exited_with_0 for task in observed.tasks)
 
 
-def ended_with_its_node(service: Service, observed: Observed) -> bool:
+def blamed_task_lost_its_node(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine paused or rolled back for a task that was lost with its node."""
     task_id = _blamed_task_id(service)
     return task_id in observed.watch.lost or any(
-        t.id == task_id and t.taken_away for t in observed.tasks
+        t.id == task_id and t.was_stopped_externally for t in observed.tasks
     )
 
 
@@ -105,3 +109,10 @@ def _blamed_task_id(service: Service) -> str:
     """Return the id of the task in the engine's update message; empty if it names none."""
     match = _BLAMED_TASK.search(service.update_message)
     return match.group(1) if match else ""
+
+
+# Former names, which are released.
+wake_of = wake_updater_action
+is_excused = is_paused_without_failure
+exited_regularly = blamed_task_exited_regularly
+ended_with_its_node = blamed_task_lost_its_node

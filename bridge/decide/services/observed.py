@@ -7,29 +7,29 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.bake import bake_ends_at, proof_of
-from bridge.decide.services.guess import known_uptime
+from bridge.decide.services.bake import bake_ends_at, proof_deadline_of
 from bridge.decide.services.progress import (
-    NO_ERROR,
-    Progress,
-    exit_without_error,
-    on_trial,
+    CLEAN_EXIT_MESSAGE,
+    RolloutProgress,
+    advance_task_observations,
+    candidate_version_ids,
+    clean_exit_message,
+    leaves_in_flight_at,
     progress_of,
-    settled_at,
-    watched,
 )
-from bridge.decide.services.workers import runs_of
-from bridge.model.configuration.probe import OPEN, Verification, probe_for
-from bridge.model.cycle.memory import Watch
+from bridge.decide.services.worker_guess import longest_known_uptime
+from bridge.decide.services.workers import worker_exits_of
+from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification, probe_for
+from bridge.model.cycle.memory import TaskWatch
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Observed:
+class ServiceObservation:
     """The tasks of a service, measured against its candidates.
 
     Attributes:
@@ -44,8 +44,8 @@ class Observed:
     """
 
     tasks: tuple[Task, ...]
-    progress: Progress
-    watch: Watch
+    progress: RolloutProgress
+    watch: TaskWatch
     settled_at: float = inf
     baked_at: float | None = None
     lacks_only_proof: bool = False
@@ -56,17 +56,21 @@ class Observed:
     wake: tuple[float, ...] = ()
 
     @property
-    def baking(self) -> tuple[Reason, str]:
+    def bake_status(self) -> tuple[Reason, str]:
         """The reason and message to report until the service has baked."""
         return self.awaits or (Reason.BAKING, self.progress.text)
+
+    baking = bake_status  # released name
 
     @property
     def not_starting(self) -> bool:
         """Whether tasks are missing, and the engine says why they do not start."""
-        return self.progress.lacks_tasks and bool(self.progress.starts.hindered)
+        return self.progress.lacks_tasks and bool(self.progress.starts.with_start_error)
 
 
-def observe(service: Service, context: Context, *, baseline_expires: bool) -> Observed:
+def observe_service(
+    service: Service, context: Context, *, baseline_expires: bool
+) -> ServiceObservation:
     """Measure the tasks of a service, and work out when they will have settled and baked.
 
     Args:
@@ -75,30 +79,34 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
             itself may be broken.
     """
     now = context.now
-    candidates = on_trial(service, context.swarm, context.instance)
+    candidates = candidate_version_ids(service, context.swarm, context.instance)
     tasks = context.swarm.tasks_by_service.get(service.id, ())
-    runs = runs_of(service, context)
+    runs = worker_exits_of(service, context)
     expected = context.swarm.history_of(service).expected
     progress = progress_of(service, tasks, candidates or service.secret_ids, runs, expected)
-    if progress.error == exit_without_error(service) and _may_be_a_worker(service, context):
-        progress = replace(progress, error=NO_ERROR)
-    watch = watched(
+    if progress.error == clean_exit_message(service) and _may_be_a_worker(service, context):
+        progress = replace(progress, error=CLEAN_EXIT_MESSAGE)
+    watch = advance_task_observations(
         service, progress, context.memory.watches.get(service.id), now, settings=context.rollout
     )
     crashing, wake = _crash_loop(service, context)
     if runs.until is not None:
         wake += (runs.until,)
-    observed = Observed(tasks=tasks, progress=progress, watch=watch, crashing=crashing, wake=wake)
+    observed = ServiceObservation(
+        tasks=tasks, progress=progress, watch=watch, crashing=crashing, wake=wake
+    )
     if not progress.converged:
         return observed
 
-    observed = replace(observed, settled_at=settled_at(service, tasks, watch, context.memory, now))
+    observed = replace(
+        observed, settled_at=leaves_in_flight_at(service, tasks, watch, context.memory, now)
+    )
     if _awaits_vault(service, candidates, context):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)
     baked = max(bake_ends_at(service, candidates, watch, context), observed.settled_at)
     if candidates:  # the watch of any other service restarts in each cycle, and would never finish
-        proof = proof_of(service, candidates, progress, watch, context)
+        proof = proof_deadline_of(service, candidates, progress, watch, context)
         wake += (baked, proof.at) if baked < proof.at < inf else (baked,)
         if proof.at > baked:
             awaits = Reason.BAKING, proof.note
@@ -107,18 +115,24 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     observed = replace(observed, baked_at=baked, wake=wake)
     if now < baked:
         return observed
-    verification = _verification(service, candidates, watch.good, context)
+    verification = _due_verification(service, candidates, watch.good, context)
     if verification is None:
         return observed
-    return _with_result(observed, verification, context, baseline_expires=baseline_expires)
+    return _with_verification_result(
+        observed, verification, context, baseline_expires=baseline_expires
+    )
 
 
-def _with_result(
-    observed: Observed, verification: Verification, context: Context, *, baseline_expires: bool
-) -> Observed:
+def _with_verification_result(
+    observed: ServiceObservation,
+    verification: Verification,
+    context: Context,
+    *,
+    baseline_expires: bool,
+) -> ServiceObservation:
     """Return the observation of a service that has baked, with the result of its verification."""
     observed = replace(observed, verification=verification)
-    result = context.world.verified.get(verification, OPEN)
+    result = context.world.verified.get(verification, VERIFICATION_PENDING)
     if result.passed is None:
         message = "it is being verified"
         if result.message:
@@ -129,7 +143,7 @@ def _with_result(
     return replace(observed, baked_at=None, refuted=f"its verification failed: {result.message}")
 
 
-def _verification(
+def _due_verification(
     service: Service, candidates: Iterable[str], tasks: frozenset[str], context: Context
 ) -> Verification | None:
     """Return the verification that is due; its result counts only for these versions and tasks."""
@@ -137,7 +151,7 @@ def _verification(
     unverified = {
         version_id
         for version_id in candidates
-        if not context.swarm.mirror_by_id[version_id].rolled(service.id)
+        if not context.swarm.version_by_id[version_id].finished_rollout_to(service.id)
     }
     return (
         Verification(service.name, tasks | unverified, probe)
@@ -152,14 +166,18 @@ def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, .
     A loop is only reported, and excuses no later version.
     """
     history = context.swarm.history_of(service)
-    loop = history.loop_to_report(context.now)
+    loop = history.failure_loop_to_report(context.now)
     if loop is None:
         return "", ()
     error = loop.latest.error or "no error"
     if loop.latest.exited_with_0:
-        error = NO_ERROR if _may_be_a_worker(service, context) else exit_without_error(service)
+        error = (
+            CLEAN_EXIT_MESSAGE
+            if _may_be_a_worker(service, context)
+            else clean_exit_message(service)
+        )
 
-    recovered_at = loop.latest.seen + RECOVERED
+    recovered_at = loop.latest.seen + RECOVERY_PERIOD
     is_up = sum(task.running for task in history.tasks) >= service.desired_tasks
     if is_up and context.now >= recovered_at:
         until = timestamp(loop.expires_at)
@@ -172,19 +190,19 @@ def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, .
 
 def _may_be_a_worker(service: Service, context: Context) -> bool:
     """Return whether no new version explains a service's exits, and no task has ever stayed up."""
-    if service.declared or on_trial(service, context.swarm, context.instance):
+    if service.configured_kind or candidate_version_ids(service, context.swarm, context.instance):
         return False
-    return known_uptime(service, context) < LATELY
+    return longest_known_uptime(service, context) < RECENT_FAILURE_SECONDS
 
 
-def is_own(service: Service, context: Context) -> bool:
+def is_bridge_service(service: Service, context: Context) -> bool:
     """Return whether this bridge runs as a task of the service."""
     task = context.swarm.own_task
     return task is not None and task.service_id == service.id
 
 
 def _bridge_runs_on(service: Service, versions: Collection[str], context: Context) -> bool:
-    task = context.swarm.own_task if is_own(service, context) else None
+    task = context.swarm.own_task if is_bridge_service(service, context) else None
     return task is not None and not task.secret_ids.isdisjoint(versions)
 
 
@@ -194,13 +212,13 @@ def _awaits_vault(service: Service, versions: Collection[str], context: Context)
     Only Vault's answer proves the bridge's own credential; a healthy container does not.
     """
     unreachable = (
-        isinstance(document, Unreadable) and document.away
+        isinstance(document, Unreadable) and document.is_vault_unavailable
         for document in context.vault.paths.values()
     )
     return _bridge_runs_on(service, versions, context) and all(unreachable)
 
 
-def refused_login(service: Service, versions: Collection[str], context: Context) -> str:
+def own_login_refusal(service: Service, versions: Collection[str], context: Context) -> str:
     """Return a message if the bridge runs on these versions and cannot log in; else empty."""
     if not _bridge_runs_on(service, versions, context):
         return ""
@@ -210,3 +228,10 @@ def refused_login(service: Service, versions: Collection[str], context: Context)
         if document.reason == Reason.LOGIN_REFUSED and document.everywhere:
             return f"the bridge that runs on it cannot log in: {document.message}"
     return ""
+
+
+# Former names, which are released.
+Observed = ServiceObservation
+observe = observe_service
+is_own = is_bridge_service
+refused_login = own_login_refusal

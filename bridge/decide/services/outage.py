@@ -10,9 +10,9 @@ from bridge.model.swarm.service import Service
 
 def may_end_outage(version: SecretVersion, service: Service, context: Context) -> bool:
     """Return whether a version is tried again as a repair, since no task stays up without it."""
-    if version.id in service.secret_ids or not _is_open_to_repair(version, service):
+    if version.id in service.secret_ids or not _may_be_retried_as_repair(version, service):
         return False
-    if service.exits or not service.desired_tasks:
+    if service.runs_to_completion or not service.desired_tasks:
         return False
     history = context.swarm.history_of(service)
     # A rollback that Swarm has paused leaves tasks on the version; those say nothing against it.
@@ -21,12 +21,12 @@ def may_end_outage(version: SecretVersion, service: Service, context: Context) -
     return any(history.failing_slots())
 
 
-def _is_open_to_repair(version: SecretVersion, service: Service) -> bool:
+def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:
     if not version.is_quarantined_for(service.id):
         # `retry` has lifted its quarantine, and must not make the service wait for a window.
-        return bool(version.failed and version.asked_of(service.id))
+        return bool(version.failed and version.pending_request_for(service.id))
     tries = version.tries_on(service.id)
     if tries is None or not version.has_a_try_left(service.id):
         return False
     by_operator = service.update in ROLLED_BACK and service.previous is not None
-    return service.has_frame(tries.frame) and not by_operator
+    return service.matches_template_hash(tries.frame) and not by_operator

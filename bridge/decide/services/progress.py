@@ -11,16 +11,23 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter
 
-from bridge.decide.services.workers import NO_RUNS, Runs
+from bridge.decide.services.workers import NO_WORKER_EXITS, WorkerExits
 from bridge.model.configuration.desired import Rollout
-from bridge.model.cycle.memory import Memory, Watch
+from bridge.model.cycle.memory import Memory, TaskWatch
 from bridge.model.swarm.placement import skipped_nodes
-from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, Task, UpdateState
+from bridge.model.swarm.service import (
+    PAUSED,
+    UNFINISHED,
+    UPDATE_IN_PROGRESS,
+    Service,
+    Task,
+    UpdateState,
+)
 from bridge.model.swarm.task_history import (
-    EXITS,
-    FAILURES,
-    RECOVERED,
-    Expected,
+    EXIT_OUTCOMES,
+    FAILURE_OUTCOMES,
+    RECOVERY_PERIOD,
+    ExitExpectation,
     TaskHistory,
     TaskOutcome,
     outcome_of,
@@ -28,7 +35,7 @@ from bridge.model.swarm.task_history import (
 from bridge.model.swarm.view import SwarmView
 
 _EXITED_WITH_0 = "no error, but it exited with code 0, as a task does when its health check fails"
-NO_ERROR = (
+CLEAN_EXIT_MESSAGE = (
     f"{_EXITED_WITH_0}; read its log first: a service that exits by design needs `kind: worker` or"
     " `kind: job`, and any other `kind: server`"
 )
@@ -36,7 +43,7 @@ NO_ERROR = (
 
 
 @dataclass(frozen=True, slots=True)
-class Starts:
+class TaskStarts:
     """Evidence of whether the processes of some tasks were started.
 
     Attributes:
@@ -46,36 +53,44 @@ class Starts:
     tasks: Sequence[Task]
 
     @property
-    def refused(self) -> list[Task]:
+    def failed_to_start(self) -> list[Task]:
         """The tasks that a node could not start, since the last time that a task came up."""
         latest = max((task.seen for task in self.tasks if task.running), default=float("-inf"))
         unstarted = (task for task in self.tasks if outcome_of(task) == TaskOutcome.NOT_STARTED)
         return [task for task in unstarted if task.seen > latest]
 
+    refused = failed_to_start  # released name
+
     @property
-    def hindered(self) -> list[Task]:
+    def with_start_error(self) -> list[Task]:
         """The tasks whose error says why they do not start. Only refused ones stop an update."""
-        return self.refused or [task for task in self.tasks if task.unplaced]
+        return self.failed_to_start or [task for task in self.tasks if task.unplaced]
+
+    hindered = with_start_error  # released name
 
     @property
     def starting(self) -> list[Task]:
         """The tasks that are being started or are not yet healthy: both are ``starting``."""
-        return [task for task in self.tasks if task.state == "starting" and not task.ending]
+        return [task for task in self.tasks if task.state == "starting" and not task.should_stop]
 
     @property
-    def ended(self) -> bool:
+    def has_any_exited(self) -> bool:
         """Whether a task was started, and exited by itself."""
-        return any(outcome_of(task) in EXITS for task in self.tasks)
+        return any(outcome_of(task) in EXIT_OUTCOMES for task in self.tasks)
+
+    ended = has_any_exited  # released name
 
     @property
-    def finished(self) -> bool:
+    def have_all_finished(self) -> bool:
         """Whether all tasks have exited, the latest without an error, and no other will follow."""
         latest = max(self.tasks, key=lambda task: (task.live, task.seen), default=None)
-        return latest is not None and latest.exited_with_0 and latest.ending
+        return latest is not None and latest.exited_with_0 and latest.should_stop
+
+    finished = have_all_finished  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Progress:
+class RolloutProgress:
     """The tasks of a service, compared with the secrets that they should have.
 
     Attributes:
@@ -101,8 +116,8 @@ class Progress:
     desired: int
     converged: bool
     error: str
-    starts: Starts
-    runs: Runs = NO_RUNS
+    starts: TaskStarts
+    runs: WorkerExits = NO_WORKER_EXITS
     reaches_no_node: bool = False
 
     @property
@@ -111,9 +126,11 @@ class Progress:
         return len(self.good) < self.desired
 
     @property
-    def only_ending(self) -> bool:
+    def awaits_only_old_task_stop(self) -> bool:
         """Whether the rollout waits only for old tasks to finish shutting down."""
         return bool(self.others) and not self.stale and len(self.good) >= self.desired
+
+    only_ending = awaits_only_old_task_stop  # released name
 
     @property
     def text(self) -> str:
@@ -130,31 +147,35 @@ class Progress:
         return f"{len(self.good)} of {self.desired} {new} up, and {old} yet to stop"
 
     @property
-    def words(self) -> str:
+    def error_suffix(self) -> str:
         """The latest task error, as a suffix for a message; empty without one."""
         return f"; a task reported: {self.error}" if self.error else ""
 
+    words = error_suffix  # released name
+
     @property
-    def story(self) -> str:
+    def text_with_error(self) -> str:
         """The progress message, followed by the latest task error."""
-        return self.text + self.words
+        return self.text + self.error_suffix
+
+    story = text_with_error  # released name
 
 
-def on_trial(service: Service, swarm: SwarmView, instance: str) -> frozenset[str]:
+def candidate_version_ids(service: Service, swarm: SwarmView, instance: str) -> frozenset[str]:
     """Return the ids of this bridge's versions in a spec that are not good, or are rolling out."""
     ours = (
-        v for v in map(swarm.mirror_by_id.get, service.secret_ids) if v and v.instance == instance
+        v for v in map(swarm.version_by_id.get, service.secret_ids) if v and v.instance == instance
     )
-    return frozenset(v.id for v in ours if not v.may_be_followed or v.is_rolling_to(service.id))
+    return frozenset(v.id for v in ours if not v.is_rollout_complete or v.is_rolling_to(service.id))
 
 
 def progress_of(
     service: Service,
     tasks: tuple[Task, ...],
     wanted: frozenset[str],
-    runs: Runs = NO_RUNS,
-    expected: Expected = Expected.EXITS,
-) -> Progress:
+    runs: WorkerExits = NO_WORKER_EXITS,
+    expected: ExitExpectation = ExitExpectation.EXITS,
+) -> RolloutProgress:
     """Return how a service's tasks compare with the secrets that they should hold."""
     current: list[Task] = []
     outdated: list[Task] = []
@@ -164,35 +185,37 @@ def progress_of(
         else:
             outdated.append(task)
     # A task that is shutting down on a dead node does not count: nothing will report its exit.
-    lingering = [task for task in outdated if task.live and not task.ghost]
+    lingering = [task for task in outdated if task.live and not task.is_stranded_on_lost_node]
     desired = service.desired_tasks
     skipped = skipped_nodes(service, tasks, wanted)
     if 0 < len(skipped) < desired:
         # A paused node gets no task with any value, so the other nodes give the verdict.
-        lingering = _not_on(skipped, lingering)
+        lingering = _tasks_not_on(skipped, lingering)
         desired -= len(skipped)
-    good = _up(current, runs)
-    return Progress(
+    good = _ids_of_tasks_up(current, runs)
+    return RolloutProgress(
         wanted=wanted,
         good=good,
-        failed=frozenset(task.id for task in current if outcome_of(task, expected) in FAILURES),
+        failed=frozenset(
+            task.id for task in current if outcome_of(task, expected) in FAILURE_OUTCOMES
+        ),
         lost=frozenset(task.id for task in tasks if task.lost),
         others=len(lingering),
-        stale=sum(not task.ending for task in lingering),
+        stale=sum(not task.should_stop for task in lingering),
         desired=desired,
         converged=_has_converged(service, wanted, desired - len(good), len(lingering)),
         error=last_error(runs.without_regular(current), wanted, service),
-        starts=Starts([task for task in current if not task.lost]),
+        starts=TaskStarts([task for task in current if not task.lost]),
         runs=runs,
         reaches_no_node=0 < service.desired_tasks <= len(skipped),
     )
 
 
-def _not_on(node_ids: set[str], tasks: Iterable[Task]) -> list[Task]:
+def _tasks_not_on(node_ids: set[str], tasks: Iterable[Task]) -> list[Task]:
     return [task for task in tasks if task.node not in node_ids]
 
 
-def _up(tasks: Iterable[Task], runs: Runs) -> frozenset[str]:
+def _ids_of_tasks_up(tasks: Iterable[Task], runs: WorkerExits) -> frozenset[str]:
     return frozenset(task.id for task in tasks if task.running or task.id in runs.resting)
 
 
@@ -211,17 +234,21 @@ def last_error(
     """Return the latest error of a task with the wanted secrets; empty without one."""
     finished = (t for t in tasks if (t.error or t.exited_with_0) and wanted <= t.secret_ids)
     latest = max(finished, key=lambda task: (bool(task.error), task.seen), default=None)
-    return (latest.error or exit_without_error(service)) if latest else ""
+    return (latest.error or clean_exit_message(service)) if latest else ""
 
 
-def exit_without_error(service: Service | None) -> str:
+def clean_exit_message(service: Service | None) -> str:
     """Return the words for an exit with 0, which advise ``kind`` only if nothing shows the kind."""
-    return _EXITED_WITH_0 if service and (service.declared or service.serves) else NO_ERROR
+    return (
+        _EXITED_WITH_0
+        if service and (service.configured_kind or service.looks_like_server)
+        else CLEAN_EXIT_MESSAGE
+    )
 
 
-def is_coming_back(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return ``TaskHistory.is_coming_back`` for some tasks."""
-    return TaskHistory.of(service, tasks).is_coming_back()
+def is_missing_task_on_its_way(service: Service, tasks: Iterable[Task]) -> bool:
+    """Return ``TaskHistory.is_missing_task_on_its_way`` for some tasks."""
+    return TaskHistory.of(service, tasks).is_missing_task_on_its_way()
 
 
 def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: float) -> bool:
@@ -229,27 +256,29 @@ def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: floa
     return TaskHistory.of(service, tasks).is_replacing_lost_tasks(since)
 
 
-VANISHING = "its tasks keep vanishing, and Swarm keeps no history of them that would say why"
+VANISHING_TASKS_MESSAGE = (
+    "its tasks keep vanishing, and Swarm keeps no history of them that would say why"
+)
 
-LONGEST_GAP = 10.0
+MAX_OBSERVATION_GAP = 10.0
 """The most seconds that count between two observations; time that no bridge watched does not."""
 
 
-def watched(
+def advance_task_observations(
     service: Service,
-    progress: Progress,
-    before: Watch | None,
+    progress: RolloutProgress,
+    before: TaskWatch | None,
     now: float,
     *,
     settings: Rollout | None = None,
-) -> Watch:
+) -> TaskWatch:
     """Return the service's watch, advanced by one observation.
 
     The watch restarts when the secrets or the task template change: after somebody's faulty update
     is rolled back, its tasks are no evidence about the secrets.
     """
     lost = progress.lost | (before.lost if before else frozenset())
-    fresh = Watch(
+    fresh = TaskWatch(
         wanted=progress.wanted,
         frame=service.frame,
         good=progress.good,
@@ -258,9 +287,9 @@ def watched(
         idle=0.0,
         looked=now,
         lost=lost,
-        started={task.place: task.id for task in progress.starts.tasks if task.prepared},
+        started={task.slot_key: task.id for task in progress.starts.tasks if task.prepared},
         failed=progress.failed,
-        up_since=_lives(progress, None, now),
+        up_since=_task_start_times(progress, None, now),
     )
     if before is None or (before.wanted, before.frame) != (progress.wanted, service.frame):
         return fresh
@@ -270,13 +299,13 @@ def watched(
         before = replace(before, best=0, idle=0.0, died=False, stuck=0.0, looked=now)
         before = replace(before, vanished={})
 
-    gap = min(max(0.0, now - before.looked), LONGEST_GAP)
-    stuck, idle = _stuck_and_idle(progress, before, gap)
+    gap = min(max(0.0, now - before.looked), MAX_OBSERVATION_GAP)
+    stuck, idle = _stuck_and_idle_seconds(progress, before, gap)
     if fresh.best > before.best:
         idle = 0.0  # one more task has become good
-    steady = _bake_goes_on(service, progress, before)
+    steady = _is_bake_uninterrupted(service, progress, before)
     settings = settings or Rollout()
-    is_between_exits = progress.starts.ended and now - before.since < settings.bake
+    is_between_exits = progress.starts.has_any_exited and now - before.since < settings.bake
     if steady and progress.converged and not is_between_exits:
         idle = 0.0  # a task that scaling adds later gets the whole timeout
     watch = replace(
@@ -287,13 +316,13 @@ def watched(
         died=before.died,
         stuck=stuck,
         vanished=_count_vanished(progress, before),
-        up_since=_lives(progress, before, now),
+        up_since=_task_start_times(progress, before, now),
         crashed_at=before.crashed_at,
     )
     return _with_failures(watch, before, service, progress, settings)
 
 
-def _bake_goes_on(service: Service, progress: Progress, before: Watch) -> bool:
+def _is_bake_uninterrupted(service: Service, progress: RolloutProgress, before: TaskWatch) -> bool:
     # A worker's next task continues the bake of one that exited regularly.
     new_tasks = progress.good - before.good
     same_tasks = len(new_tasks) <= len((before.good - progress.good) & progress.runs.regular)
@@ -301,83 +330,93 @@ def _bake_goes_on(service: Service, progress: Progress, before: Watch) -> bool:
     return same_tasks and _is_all_up(service, progress) and service.update not in PAUSED
 
 
-def _lives(progress: Progress, before: Watch | None, now: float) -> dict[str, float]:
-    """Return ``Watch.up_since``. Only a first observation has to trust the swarm's clocks."""
+def _task_start_times(
+    progress: RolloutProgress, before: TaskWatch | None, now: float
+) -> dict[str, float]:
+    """Return ``TaskWatch.up_since``. Only a first observation has to trust the swarm's clocks."""
     tasks = progress.starts.tasks
     if before is None:
-        known: Mapping[str, float] = {}
+        earlier_starts: Mapping[str, float] = {}
         earliest = max((task.seen for task in tasks if task.id in progress.failed), default=0.0)
     elif progress.failed - before.failed:
-        known = {}
+        earlier_starts = {}
         earliest = now
     else:
-        known = before.up_since
+        earlier_starts = before.up_since
         earliest = before.looked
-    lives = {}
+    start_times = {}
     for task in tasks:
         if task.running:
             began = max(task.seen, task.created or now, earliest)
-            lives[task.id] = known.get(task.id, min(now, began))
-    return lives
+            start_times[task.id] = earlier_starts.get(task.id, min(now, began))
+    return start_times
 
 
 def _with_failures(
-    watch: Watch, before: Watch, service: Service, progress: Progress, settings: Rollout
-) -> Watch:
+    watch: TaskWatch,
+    before: TaskWatch,
+    service: Service,
+    progress: RolloutProgress,
+    settings: Rollout,
+) -> TaskWatch:
     """Return a watch with the result of the failures since the observation before it."""
     now = watch.looked
-    has_proof = settings.awaits_check(service.unhealthy_after)
+    has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)
     # A machine that dies takes its tasks with it, which is no evidence against the version.
     new_failures = progress.failed - before.failed - watch.lost
     for task in progress.starts.tasks:
-        if task.id not in new_failures or task.refused:
+        if task.id not in new_failures or task.failed_to_start:
             continue
         if _is_of_former_release(task, service, progress):
             continue  # a faulty release goes on failing until its correction has replaced it
         life = now - before.up_since.get(task.id, now)
-        is_of_update = service.update in MOVING and not 0 < task.created < service.update_started
-        if is_of_update and life <= service.monitor + LONGEST_GAP:
+        is_of_update = (
+            service.update in UPDATE_IN_PROGRESS and not 0 < task.created < service.update_started
+        )
+        if is_of_update and life <= service.monitor + MAX_OBSERVATION_GAP:
             continue  # the service's own `failure_action` applies
         if watch.crashed_at is None and has_proof and life >= settings.bake:
             watch = replace(watch, crashed_at=now)  # as when its database restarts
         is_health_stop = task.exited_with_0 or task.was_unhealthy
-        if is_health_stop or watch.crashed_at is None or now > watch.crashed_at + RECOVERED:
+        if is_health_stop or watch.crashed_at is None or now > watch.crashed_at + RECOVERY_PERIOD:
             return replace(watch, died=True)
     return watch
 
 
-def _is_of_former_release(task: Task, service: Service, progress: Progress) -> bool:
+def _is_of_former_release(task: Task, service: Service, progress: RolloutProgress) -> bool:
     newest = max(progress.starts.tasks, key=attrgetter("created"))
     return task.release != newest.release and task.created < service.update_started
 
 
-def _is_all_up(service: Service, progress: Progress) -> bool:
+def _is_all_up(service: Service, progress: RolloutProgress) -> bool:
     """Return whether exactly the wanted tasks run, whether or not the update is finished."""
     return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
 
-def _count_vanished(progress: Progress, before: Watch) -> dict[tuple[int, str], int]:
-    """Return ``Watch.vanished``, with the tasks that vanished since the last observation.
+def _count_vanished(progress: RolloutProgress, before: TaskWatch) -> dict[tuple[int, str], int]:
+    """Return ``TaskWatch.vanished``, with the tasks that vanished since the last observation.
 
     A task without a successor was scaled away. One that the orchestrator stops is seen ending
     first, unless it stops between two reads.
     """
     listed = {task.id for task in progress.starts.tasks} | progress.lost
-    filled = {task.place for task in progress.starts.tasks if not task.ending}
+    filled = {task.slot_key for task in progress.starts.tasks if not task.should_stop}
     counts = dict(before.vanished)
-    for place, task_id in before.started.items():
-        if task_id not in listed and place in filled:
-            counts[place] = counts.get(place, 0) + 1
+    for slot_key, task_id in before.started.items():
+        if task_id not in listed and slot_key in filled:
+            counts[slot_key] = counts.get(slot_key, 0) + 1
     return counts
 
 
-def _stuck_and_idle(progress: Progress, before: Watch, gap: float) -> tuple[float, float]:
+def _stuck_and_idle_seconds(
+    progress: RolloutProgress, before: TaskWatch, gap: float
+) -> tuple[float, float]:
     """Return the seconds in which no task could start, and those in which none became good."""
     starts = progress.starts
-    if starts.hindered and starts.starting:
+    if starts.with_start_error and starts.starting:
         # One observation cannot show whether the starting tasks will be hindered too.
         return before.stuck, before.idle + gap
-    if starts.hindered and not starts.ended:
+    if starts.with_start_error and not starts.has_any_exited:
         return before.stuck + gap, before.idle
     if before.stuck:
         return 0.0, 0.0  # tasks can start again, and get the whole timeout
@@ -386,22 +425,22 @@ def _stuck_and_idle(progress: Progress, before: Watch, gap: float) -> tuple[floa
     return 0.0, before.idle + gap
 
 
-SOONEST_LOOK = 0.05
-LATEST_LOOK = 1.0
+MIN_STOP_CHECK_DELAY = 0.05
+MAX_STOP_CHECK_DELAY = 1.0
 """The shortest and longest delay, in seconds, before checking again whether a task has stopped."""
 
 
-def end_looked_for_at(service: Service, watch: Watch, now: float) -> float:
+def next_task_stop_check_at(service: Service, watch: TaskWatch, now: float) -> float:
     """Return when to check again whether old tasks have stopped: the engine sends no event.
 
     Each delay is a quarter of the time that has passed since the engine finished the update.
     """
     waited = watch.idle - service.monitor
-    return now + min(max(waited / 4, SOONEST_LOOK), LATEST_LOOK)
+    return now + min(max(waited / 4, MIN_STOP_CHECK_DELAY), MAX_STOP_CHECK_DELAY)
 
 
-def settled_at(
-    service: Service, tasks: Iterable[Task], watch: Watch, memory: Memory, now: float
+def leaves_in_flight_at(
+    service: Service, tasks: Iterable[Task], watch: TaskWatch, memory: Memory, now: float
 ) -> float:
     """Return when a converged service stops counting towards ``max_in_flight``.
 
@@ -418,10 +457,21 @@ def settled_at(
         )
     up_since = watch.since
     if watched_by_engine >= service.monitor:
-        up_since = min(up_since, memory.met_at(service.id, now, service.update_started))
+        up_since = min(up_since, memory.first_observed_at(service.id, now, service.update_started))
     return max(watch.since, up_since + service.monitor)
 
 
-def time_left(service: Service, watch: Watch, rollout: Rollout) -> float:
+def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) -> float:
     """Return the seconds left for the next good task, including the engine's monitor and delay."""
     return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
+
+
+# Former names, which are released.
+Starts = TaskStarts
+Progress = RolloutProgress
+on_trial = candidate_version_ids
+is_coming_back = is_missing_task_on_its_way
+watched = advance_task_observations
+end_looked_for_at = next_task_stop_check_at
+settled_at = leaves_in_flight_at
+time_left = seconds_until_timeout

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.withheld import Purpose, withheld
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.text.times import moment
-from bridge.model.versions.names import names_by_hand
+from bridge.model.text.times import parse_seconds
+from bridge.model.versions.names import hand_made_base_names
 
-HandMade = Mapping[str, tuple[str, ...]]
+HandMadeIdsByName = Mapping[str, tuple[str, ...]]
 """Ids of hand-made Docker secrets, by the name of each secret that they may be a version of."""
 
 _LABEL_PRECISION = 1.0
@@ -22,7 +22,7 @@ _LABEL_PRECISION = 1.0
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class RetiredUse:
+class RetiredVersionUse:
     """A use of a retired version, begun by somebody else's update.
 
     Attributes:
@@ -46,29 +46,29 @@ def is_rolled_back_by_swarm(service: Service) -> bool:
     return service.update in ROLLED_BACK and service.previous is None
 
 
-def last_rollout(service: Service, target: Target) -> tuple[SecretVersion | None, float]:
+def last_rollout(service: Service, target: SecretTarget) -> tuple[SecretVersion | None, float]:
     """Return the version that the bridge last moved a service to, and when; None and 0 if none."""
     latest, started = None, 0.0
-    for version in target.own:
-        sent_at = version.sent_at(service.id)
+    for version in target.all_versions:
+        sent_at = version.service_updated_at(service.id)
         if sent_at is not None and sent_at > started:
             latest, started = version, sent_at
     return latest, started
 
 
-def hand_made_by_name(swarm: SwarmView) -> HandMade:
+def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
     """Return the hand-made Docker secrets; an adopted one with an alias's name is left out."""
     return grouped(
         (name, secret.id)
         for secret in swarm.secrets
-        if not (swarm.is_a_bridges(secret.id) or secret.id in swarm.alias_by_id)
-        for name in names_by_hand(secret.name)
+        if not (swarm.is_managed(secret.id) or secret.id in swarm.alias_by_id)
+        for name in hand_made_base_names(secret.name)
     )
 
 
-def retired_use(
-    service: Service, target: Target, swarm: SwarmView, hand_made: HandMade
-) -> RetiredUse | None:
+def latest_retired_use(
+    service: Service, target: SecretTarget, swarm: SwarmView, hand_made: HandMadeIdsByName
+) -> RetiredVersionUse | None:
     """Return the latest use of a retired version since the bridge last updated a service."""
     uses = []
     for secret_id, since in _retirement_times(service, target, hand_made).items():
@@ -77,50 +77,54 @@ def retired_use(
     return max(uses, key=lambda use: (use.started, use.name), default=None)
 
 
-def _retirement_times(service: Service, target: Target, hand_made: HandMade) -> dict[str, float]:
+def _retirement_times(
+    service: Service, target: SecretTarget, hand_made: HandMadeIdsByName
+) -> dict[str, float]:
     """Return when each Docker secret that is retired for a service was retired, by its id."""
     last_rolled_to, _ = last_rollout(service, target)
     retired = {}
-    for version in target.own:
+    for version in target.all_versions:
         since = _retired_since(version, target)
         if since is not None and version is not last_rolled_to:
             retired[version.id] = since
     if (
         not hand_made
         or last_rolled_to is None
-        or not last_rolled_to.may_be_followed
+        or not last_rolled_to.is_rollout_complete
         or last_rolled_to.quarantined
     ):
         return retired  # a hand-made secret may still be the rollback target
-    for name in target.secret.known_as:
-        retired |= dict.fromkeys(hand_made.get(name, ()), moment(last_rolled_to.good))
+    for name in target.secret.hand_made_base_names:
+        retired |= dict.fromkeys(hand_made.get(name, ()), parse_seconds(last_rolled_to.good))
     return retired
 
 
-def is_retired(version: SecretVersion, target: Target) -> bool:
+def is_retired(version: SecretVersion, target: SecretTarget) -> bool:
     """Return whether services have left a version for good, so that its value may be revoked."""
     return _retired_since(version, target) is not None
 
 
-def _retired_since(version: SecretVersion, target: Target) -> float | None:
-    if withheld(version, Purpose.DEPLOY, target.facts_of(version)) is None:
+def _retired_since(version: SecretVersion, target: SecretTarget) -> float | None:
+    if withholding_cause(version, HandoutPurpose.DEPLOY, target.facts_of(version)) is None:
         return None
     if version.declared_unused:
-        return moment(version.retired or version.unused)
+        return parse_seconds(version.retired or version.unused)
     # Until a newer version is good, services may just not have left this one yet (I9).
     good_times = [
-        moment(v.good) for v in target.mirrors if v.may_be_followed and version.order < v.order
+        parse_seconds(v.good)
+        for v in target.mirrors
+        if v.is_rollout_complete and version.order < v.order
     ]
     if not good_times:
         return None
     if version.leased:
-        return max(min(good_times), moment(version.leased.retiring or version.leased.ended))
+        return max(min(good_times), parse_seconds(version.leased.retiring or version.leased.ended))
     return min(good_times)
 
 
 def _find_use(
-    secret_id: str, since: float, service: Service, target: Target, swarm: SwarmView
-) -> RetiredUse | None:
+    secret_id: str, since: float, service: Service, target: SecretTarget, swarm: SwarmView
+) -> RetiredVersionUse | None:
     tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if secret_id in t.secret_ids]
     if not tasks and secret_id not in service.secret_ids:
         return None
@@ -128,7 +132,7 @@ def _find_use(
     since = max(since, rolled_at + _LABEL_PRECISION)
     name = swarm.secret_by_id[secret_id].name
     # A hand-made secret that is used alongside a version is another file: no rotation replaced it.
-    others = {version.id for version in target.own} - {secret_id}
+    others = {version.id for version in target.all_versions} - {secret_id}
     if secret_id in service.secret_ids:
         return None if others & service.secret_ids else _use_in_spec(name, since, service)
     created = max((task.created for task in tasks if not others & task.secret_ids), default=0.0)
@@ -136,12 +140,17 @@ def _find_use(
         return None
     # The engine keeps the start time of an update when it rolls that back.
     if is_rolled_back_by_swarm(service) and created >= service.update_started > since:
-        return RetiredUse(name=name, started=service.update_started, rolled_back=True)
-    return RetiredUse(name=name, started=created)
+        return RetiredVersionUse(name=name, started=service.update_started, rolled_back=True)
+    return RetiredVersionUse(name=name, started=created)
 
 
-def _use_in_spec(name: str, since: float, service: Service) -> RetiredUse | None:
+def _use_in_spec(name: str, since: float, service: Service) -> RetiredVersionUse | None:
     if service.update in ROLLED_BACK:
         return None  # a rollback is no deploy, whether Swarm's or an operator's
     started = service.update_started or service.written
-    return RetiredUse(name=name, started=started, in_spec=True) if started > since else None
+    return RetiredVersionUse(name=name, started=started, in_spec=True) if started > since else None
+
+
+# Former names, which are released.
+RetiredUse = RetiredVersionUse
+retired_use = latest_retired_use

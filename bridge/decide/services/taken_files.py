@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from bridge.decide.services.files import Files
-from bridge.decide.versions.target import Target
+from bridge.decide.services.files import ServiceFiles
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 
-def has_lost_a_file(service: Service, files: Files, target: Target, swarm: SwarmView) -> bool:
+def has_lost_a_file(
+    service: Service, files: ServiceFiles, target: SecretTarget, swarm: SwarmView
+) -> bool:
     """Return whether a service lacks a configured file that it has had."""
     if service.update in ROLLED_BACK:
         return False
@@ -17,15 +19,15 @@ def has_lost_a_file(service: Service, files: Files, target: Target, swarm: Swarm
         return _has_lost_one_of_several(service, files, target, swarm)
     working = [
         version
-        for version in target.own
+        for version in target.all_versions
         if not (version.is_quarantined_for(service.id) or version.is_blocked_for(service.id))
     ]
     working_ids = {version.id for version in working}
     if not working_ids.isdisjoint(service.previous or ()):
         return True
-    if len(working) < len(target.own):
+    if len(working) < len(target.all_versions):
         return False  # the bridge may have rolled it back to a spec without the file
-    if any(version.rolled(service.id) for version in working):
+    if any(version.finished_rollout_to(service.id) for version in working):
         return True
     # An adopted version has no record of a rollout, and a second deploy erases the previous spec.
     tasks = swarm.tasks_by_service.get(service.id, ())
@@ -33,13 +35,13 @@ def has_lost_a_file(service: Service, files: Files, target: Target, swarm: Swarm
 
 
 def _has_lost_one_of_several(
-    service: Service, files: Files, target: Target, swarm: SwarmView
+    service: Service, files: ServiceFiles, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     lacking = {entry.file for entry in files.adds} - {ref.file for ref in files.references}
     if not lacking:
         return False
     former_ids = service.previous_docker_ids
-    for version in target.own:
+    for version in target.all_versions:
         if version.is_quarantined_for(service.id) or version.is_blocked_for(service.id):
             continue  # the bridge's own rollback has taken that file away
         stored = [(file, part.id) for file, part in version.files.items()]
@@ -58,6 +60,6 @@ def seems_redeployed_with_same_files(service: Service) -> bool:
     """
     if service.torn or service.update in ROLLED_BACK:
         return False
-    if service.woken or service.scaled or service.forced_last:
+    if service.woken or service.last_write_scaled or service.last_write_forced:
         return False
     return service.previous_docker_ids == service.docker_ids

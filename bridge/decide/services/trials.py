@@ -9,60 +9,62 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.services.progress import LONGEST_GAP
-from bridge.decide.services.workers import proving_time, runs_of
-from bridge.model.cycle.memory import Trial
+from bridge.decide.services.progress import MAX_OBSERVATION_GAP
+from bridge.decide.services.workers import run_seconds_needed_for_proof, worker_exits_of
+from bridge.model.cycle.memory import AliasTrial
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 
-_MOST_CUTS = 2
+_MAX_INTERRUPTIONS = 2
 """Deploys that may cut a proof short before the alias is switched without it."""
 
-_SLOW_START = 90.0
+_SLOW_START_SECONDS = 90.0
 """Seconds of vain starts which show that a task needs longer than the deploys leave it."""
 
 
-def trials_of(context: Context) -> dict[tuple[str, str], Trial]:
+def alias_trials_of(context: Context) -> dict[tuple[str, str], AliasTrial]:
     """Return ``Memory.trials`` as of now."""
     swarm, before = context.swarm, context.memory.trials
     keys = dict.fromkeys(before)
-    for service_id, versions in swarm.open_records.items():
+    for service_id, versions in swarm.rolling_versions_by_service.items():
         aliased = (v for v in versions if swarm.aliases_of(v.instance, v.secret))
         keys |= {(service_id, version.id): None for version in aliased}
     trials = {}
     for service_id, version_id in keys:
-        service, version = swarm.service_by_id.get(service_id), swarm.mirror_by_id.get(version_id)
+        service, version = swarm.service_by_id.get(service_id), swarm.version_by_id.get(version_id)
         if service and version and _is_on_trial(version, service):
-            trial = before.get((service_id, version_id), Trial(looked=context.now))
-            trials[service_id, version_id] = _advance(trial, service, version, context)
+            trial = before.get((service_id, version_id), AliasTrial(looked=context.now))
+            trials[service_id, version_id] = _advance_trial(trial, service, version, context)
     return trials
 
 
 def _is_on_trial(version: SecretVersion, service: Service) -> bool:
     if version.failed_services or version.is_quarantined_for(service.id):
         return version.has_a_try_left(service.id) and version.is_rolling_to(service.id)
-    return not version.may_be_followed
+    return not version.is_rollout_complete
 
 
-def _advance(trial: Trial, service: Service, version: SecretVersion, context: Context) -> Trial:
+def _advance_trial(
+    trial: AliasTrial, service: Service, version: SecretVersion, context: Context
+) -> AliasTrial:
     now = context.now
     if service.torn:
         return trial
     if version.id not in service.secret_ids:
-        return Trial(
+        return AliasTrial(
             earlier=trial.earlier + trial.current,
             looked=now,
             starting=trial.starting,
-            cuts=trial.cuts + trial.is_in_spec,
+            interruptions=trial.interruptions + trial.is_in_spec,
         )
     tasks = context.swarm.tasks_by_service.get(service.id, ())
-    resting = runs_of(service, context).resting
+    resting = worker_exits_of(service, context).resting
     # A timer is healthy during the delay after a run, but has shown nothing before its first.
     healthy = (task for task in tasks if task.running or (task.id in resting and not task.live))
     runs = any(version.id in task.secret_ids for task in healthy)
-    gap = min(max(0.0, now - trial.looked), LONGEST_GAP)
+    gap = min(max(0.0, now - trial.looked), MAX_OBSERVATION_GAP)
     if runs:
         trial = replace(trial, current=trial.current + gap)
     elif any(task.state == "starting" and version.id in task.secret_ids for task in tasks):
@@ -70,71 +72,84 @@ def _advance(trial: Trial, service: Service, version: SecretVersion, context: Co
     return replace(trial, looked=now, is_in_spec=True)
 
 
-def trial_of(service: Service, version: SecretVersion, context: Context) -> Trial:
+def alias_trial_of(service: Service, version: SecretVersion, context: Context) -> AliasTrial:
     """Return the time that counts for a version on a service: zero if a task exited on it."""
     trial = context.memory.trials.get((service.id, version.id))
     if trial is None or irregular_exits(service, version, context):
-        return Trial(looked=context.now)
+        return AliasTrial(looked=context.now)
     return trial
 
 
 def has_baked_between_deploys(service: Service, version: SecretVersion, context: Context) -> bool:
     """Return whether a service has run on a version for long enough, if all its tries are added."""
-    trial = trial_of(service, version, context)
+    trial = alias_trial_of(service, version, context)
     return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
 
 
-def awaits_proof(service: Service, version: SecretVersion, context: Context) -> bool:
+def needs_proof_beyond_bake(service: Service, version: SecretVersion, context: Context) -> bool:
     """Return whether a bake is not enough, since a health check or a worker's run takes longer."""
     if version.has_baked(service.id):
         return False
-    if context.rollout.awaits_check(service.unhealthy_after):
+    if context.rollout.health_proof_outlasts_bake(service.unhealthy_after):
         return True
-    return proving_time(service, frozenset([version.id]), runs_of(service, context), context) > 0
+    return (
+        run_seconds_needed_for_proof(
+            service, frozenset([version.id]), worker_exits_of(service, context), context
+        )
+        > 0
+    )
 
 
-def needs_the_alias(service: Service, version: SecretVersion, context: Context) -> bool:
+def can_be_proved_only_via_alias(
+    service: Service, version: SecretVersion, context: Context
+) -> bool:
     """Return whether deploys keep replacing a version's tasks before one can prove it."""
-    if starts_in_vain(service, version, context):
+    if deploys_block_start(service, version, context):
         return True
-    if not _is_cut_repeatedly(service, version, context):
+    if not _is_interrupted_repeatedly(service, version, context):
         return False
     has_baked = has_baked_between_deploys(service, version, context)
-    return has_baked and awaits_proof(service, version, context)
+    return has_baked and needs_proof_beyond_bake(service, version, context)
 
 
-def starts_in_vain(service: Service, version: SecretVersion, context: Context) -> bool:
+def deploys_block_start(service: Service, version: SecretVersion, context: Context) -> bool:
     """Return whether deploys keep replacing a version's tasks while they are still starting."""
-    if version.starts_in_vain_on(service.id):
+    if version.deploys_block_start_on(service.id):
         return True
-    if not _is_cut_repeatedly(service, version, context) or version.has_baked(service.id):
+    if not _is_interrupted_repeatedly(service, version, context) or version.has_baked(service.id):
         return False
-    is_slow = trial_of(service, version, context).starting >= _SLOW_START
+    is_slow = alias_trial_of(service, version, context).starting >= _SLOW_START_SECONDS
     return is_slow and not has_baked_between_deploys(service, version, context)
 
 
-def _is_cut_repeatedly(service: Service, version: SecretVersion, context: Context) -> bool:
-    trial = trial_of(service, version, context)
+def _is_interrupted_repeatedly(service: Service, version: SecretVersion, context: Context) -> bool:
+    trial = alias_trial_of(service, version, context)
     has_just_been_cut = trial.is_in_spec and version.id not in service.secret_ids
-    return trial.cuts + has_just_been_cut >= _MOST_CUTS
+    return trial.interruptions + has_just_been_cut >= _MAX_INTERRUPTIONS
 
 
 def irregular_exits(service: Service, version: SecretVersion, context: Context) -> list[Task]:
-    """Return ``tasks_ended_on`` without the regular exits of a worker."""
-    exited = tasks_ended_on(service, version, context.swarm)
-    return runs_of(service, context).without_regular(exited)
+    """Return ``tasks_exited_on`` without the regular exits of a worker."""
+    exited = tasks_exited_on(service, version, context.swarm)
+    return worker_exits_of(service, context).without_regular(exited)
 
 
-def tasks_ended_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
+def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
     """Return the tasks that exited by themselves on a version since the latest ``retry``.
 
     Tasks that also had another quarantined version are left out: a suspect is judged only when it
     is tried alone.
     """
-    exited = swarm.history_of(service).exits_on(version.id, moment(version.failed))
+    exited = swarm.history_of(service).exits_on(version.id, parse_seconds(version.failed))
     return [task for task in exited if not _had_other_quarantined_version(task, version, swarm)]
 
 
 def _had_other_quarantined_version(task: Task, version: SecretVersion, swarm: SwarmView) -> bool:
-    others = (swarm.mirror_by_id.get(other) for other in task.secret_ids - {version.id})
-    return any(other and other.quarantined and not other.may_be_followed for other in others)
+    others = (swarm.version_by_id.get(other) for other in task.secret_ids - {version.id})
+    return any(other and other.quarantined and not other.is_rollout_complete for other in others)
+
+
+# Former names, which are released.
+trials_of = alias_trials_of
+trial_of = alias_trial_of
+tasks_ended_on = tasks_exited_on

@@ -4,44 +4,51 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from bridge.decide.services.guess import is_timer
+from bridge.decide.services.worker_guess import is_timer_like
 from bridge.decide.services.workers import seems_a_worker
 from bridge.model.advice.step import Setting, Step, Steps
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.presumed_kind import unknown_until
-from bridge.model.swarm.service import LATELY, Service
-from bridge.model.swarm.task_history import Expected, Run
+from bridge.model.swarm.presumed_kind import kind_unknown_until
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
+from bridge.model.swarm.task_history import CleanRun, ExitExpectation
 from bridge.model.swarm.view import SwarmView
 
 
-def guessed_runs(service: Service, swarm: SwarmView, having: Collection[str] = ()) -> list[Run]:
+def exits_excused_by_guess(
+    service: Service, swarm: SwarmView, having: Collection[str] = ()
+) -> list[CleanRun]:
     """Return the exits with 0 that only a guess keeps from counting as failures.
 
     Args:
         having: Ids of the versions that a task must have had.
     """
     history = swarm.history_of(service)
-    if service.declared is not None or service.exits or history.expected != Expected.EXITS:
+    if (
+        service.configured_kind is not None
+        or service.runs_to_completion
+        or history.expected != ExitExpectation.EXITS
+    ):
         return []
     guessed = []
     for slot in history.runs_by_slot():
         runs = [run for run in slot if run.task.secret_ids.issuperset(having)]
-        if not is_timer(service):
-            runs = [run for run in runs if run.seconds < LATELY]  # the others have stayed up
+        if not is_timer_like(service):
+            # the others have stayed up
+            runs = [run for run in runs if run.seconds < RECENT_FAILURE_SECONDS]
         # One exit of a server is no loop: somebody may have stopped its container.
         if len(runs) > 1 or (runs and seems_a_worker(service, swarm)):
             guessed += runs
     return guessed
 
 
-def may_need_kind(service: Service, swarm: SwarmView) -> bool:
+def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
     """Return whether a service has no ``kind``, and its next rollout may take it for a worker."""
-    if service.declared is not None or service.exits:
+    if service.configured_kind is not None or service.runs_to_completion:
         return False
-    if service.presumed:
-        return swarm.as_of < unknown_until(service, swarm, is_leaving=True)
+    if service.presumed_kind:
+        return swarm.as_of < kind_unknown_until(service, swarm, is_leaving=True)
     runs_by_slot = swarm.history_of(service).runs_by_slot()
-    if any(sum(run.seconds < LATELY for run in runs) > 1 for runs in runs_by_slot):
+    if any(sum(run.seconds < RECENT_FAILURE_SECONDS for run in runs) > 1 for runs in runs_by_slot):
         return True
     return any(runs_by_slot) and seems_a_worker(service, swarm)
 
@@ -56,11 +63,11 @@ def withholds_success(version: SecretVersion, swarm: SwarmView) -> bool:
     users = swarm.services_by_secret.get(version.id, ())
     if not version.is_proved or any(version.is_unconfirmed_by(user.name) for user in users):
         return True
-    versions = swarm.mirrors_of(version.instance, version.secret)
+    versions = swarm.versions_of(version.instance, version.secret)
     return any(other.order < version.order for other in versions)
 
 
-def steps_to_declare(name: str) -> Steps:
+def steps_to_declare_kind(name: str) -> Steps:
     """Return the lines of the configuration that settle a service's kind."""
     # In a secret's `services`, the entry would also mount the file against a deploy.
     return (

@@ -18,8 +18,8 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from bridge.decide.services.hung import PATIENCE
-from bridge.decide.services.observed import Observed
+from bridge.decide.services.hung import STALL_TOLERANCE
+from bridge.decide.services.observed import ServiceObservation
 from bridge.former_paths import retired_names
 from bridge.model.advice.step import (
     Setting,
@@ -31,12 +31,12 @@ from bridge.model.advice.table import RETRY_AT_ONCE
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.placement import UNAVAILABLE
-from bridge.model.swarm.service import PAUSED, START_FAILED, Kind, Service, Task
+from bridge.model.swarm.service import PAUSED, START_FAILED, Service, ServiceMode, Task
 
-LONGEST_START = 5.0
+MAX_FAILED_START_SECONDS = 5.0
 """The most seconds for which a task that cannot be started stays in the state ``starting``."""
 
-_NO_IMAGE = re.compile(
+_MISSING_IMAGE_PATTERN = re.compile(
     r"no such image|pull access denied|pull rate limit|error pulling image|error from registry"
     r"|failed to (resolve reference|pull|register layer)|manifest (for|unknown)"
     r"|no matching manifest|failed to authorize"
@@ -46,17 +46,17 @@ _NO_IMAGE = re.compile(
 )
 """Older engines report only that the image is missing, Engine 29 why the pull failed."""
 
-WITHIN_MONITOR = "a task exited with 0, as a worker does, but within `monitor`"
+EXIT_WITHIN_MONITOR_MESSAGE = "a task exited with 0, as a worker does, but within `monitor`"
 """Stands for the error of a worker that Swarm rolls back on any version."""
 
-AFTER_SHORT_RUN = (
+STEPS_AFTER_SHORT_RUN = (
     Step("make `update_config.monitor` shorter than a run"),
     Step("let Swarm pause instead", Setting("failure_action", "pause")),
     RETRY_AT_ONCE,
 )
 
 _STOP_FIRST = Step("stop the old task first", Setting("update_config", "{order: stop-first}"))
-_NO_NODE = {
+_STEPS_BY_SCHEDULER_ERROR = {
     "host-mode port already in use": (_STOP_FIRST, Step("free the port on a node")),
     "max replicas per node": (
         _STOP_FIRST,
@@ -78,7 +78,7 @@ For a task of a global service, the error has these phrases without ``no suitabl
 
 
 @dataclass(frozen=True, slots=True)
-class Hindrance:
+class StartObstacle:
     """The cause that keeps the tasks of a rollout from starting.
 
     Attributes:
@@ -92,14 +92,16 @@ class Hindrance:
     short_run: bool = False
 
     @property
-    def no_room(self) -> bool:
+    def no_node_fits(self) -> bool:
         """Whether no node takes any task of the service, so that no other version helps."""
         return self.reason == Reason.CANNOT_BE_SCHEDULED and not self.up
 
+    no_room = no_node_fits  # released name
 
-def hindrance_of(
-    service: Service, observed: Observed, blocked: bool, failure: str
-) -> Hindrance | None:
+
+def start_obstacle_of(
+    service: Service, observed: ServiceObservation, blocked: bool, failure: str
+) -> StartObstacle | None:
     """Return why no process of a rollout starts; None if one did, or while one still may.
 
     Args:
@@ -107,63 +109,71 @@ def hindrance_of(
         failure: The message of the rollout's failure; empty while it may still succeed.
     """
     starts = observed.progress.starts
-    if observed.progress.converged or observed.watch.died or starts.ended:
+    if observed.progress.converged or observed.watch.died or starts.has_any_exited:
         return None  # a process has started
-    if observed.watch.keeps_vanishing and not starts.hindered:
+    if observed.watch.keeps_vanishing and not starts.with_start_error:
         return None  # processes have started, and Swarm has forgotten them
     up = sum(task.running for task in observed.tasks if not task.lost)
     if observed.progress.reaches_no_node:
         # They were paused just as the update was sent. Swarm creates no task, and so no error.
-        return Hindrance(Reason.CANNOT_BE_SCHEDULED, f"its nodes are paused, and {UNAVAILABLE}", up)
+        return StartObstacle(
+            Reason.CANNOT_BE_SCHEDULED, f"its nodes are paused, and {UNAVAILABLE}", up
+        )
     if service.update in PAUSED:
-        if not starts.refused:
+        if not starts.failed_to_start:
             return None  # the engine never stops an update for a task that no node takes
     elif _may_yet_start(service, observed, blocked, failure):
         return None
 
-    if not starts.hindered:
-        return Hindrance(Reason.CANNOT_START, f"no task was started ({failure})", up)
-    error = max(starts.hindered, key=lambda task: task.seen).error
+    if not starts.with_start_error:
+        return StartObstacle(Reason.CANNOT_START, f"no task was started ({failure})", up)
+    error = max(starts.with_start_error, key=lambda task: task.seen).error
     tasks_run = "task runs" if up == 1 else "tasks run"
-    return Hindrance(
+    return StartObstacle(
         block_reason(error), f"{error}; {up} of {service.desired_tasks} {tasks_run}", up
     )
 
 
-def _may_yet_start(service: Service, observed: Observed, blocked: bool, failure: str) -> bool:
+def _may_yet_start(
+    service: Service, observed: ServiceObservation, blocked: bool, failure: str
+) -> bool:
     """Return whether Swarm still has time to replace refused tasks, or to place pending ones."""
     starts = observed.progress.starts
-    if not starts.hindered:
+    if not starts.with_start_error:
         # Without an error, only a task that waited until the timeout counts as hindered.
         timed_out = failure and any(task.unstarted for task in starts.tasks)
         return bool(starts.starting) or not timed_out
     if failure:
         # A task that stays ``starting`` for long, by the engine's own clock, has a running process.
         newest = max(task.seen for task in starts.tasks)
-        return any(newest - task.seen >= LONGEST_START for task in starts.starting)
-    waited = blocked or observed.watch.stuck >= service.monitor + service.delay + PATIENCE
+        return any(newest - task.seen >= MAX_FAILED_START_SECONDS for task in starts.starting)
+    waited = blocked or observed.watch.stuck >= service.monitor + service.delay + STALL_TOLERANCE
     return bool(starts.starting) or not waited
 
 
 def block_reason(error: str) -> Reason:
     """Return the reason for the error of a task that did not start."""
-    if error.startswith("no suitable node") or any(phrase in error for phrase in _NO_NODE):
+    if error.startswith("no suitable node") or any(
+        phrase in error for phrase in _STEPS_BY_SCHEDULER_ERROR
+    ):
         return Reason.CANNOT_BE_SCHEDULED
-    if _NO_IMAGE.search(error) and not error.startswith(START_FAILED):
+    if _MISSING_IMAGE_PATTERN.search(error) and not error.startswith(START_FAILED):
         return Reason.IMAGE_MISSING
     return Reason.CANNOT_START
 
 
-def steps_for_block(service: Service, versions: Iterable[SecretVersion], message: str) -> Steps:
+def steps_for_blocked_rollout(
+    service: Service, versions: Iterable[SecretVersion], message: str
+) -> Steps:
     """Return the steps for a service's blocked rollout; none if the usual ones fit."""
     if any(version.is_blocked_by_short_run(service.id) for version in versions):
-        return AFTER_SHORT_RUN
+        return STEPS_AFTER_SHORT_RUN
     return steps_for_error(service, message)
 
 
 def steps_for_error(service: Service, error: str) -> Steps:
     """Return the steps for a text that quotes a task's error; none if the usual ones fit."""
-    for phrase, steps in _NO_NODE.items():
+    for phrase, steps in _STEPS_BY_SCHEDULER_ERROR.items():
         if phrase in error:
             helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
             return (*helpful, *_steps_for_abandoned_task(service), RETRY_AT_ONCE)
@@ -173,27 +183,35 @@ def steps_for_error(service: Service, error: str) -> Steps:
 def _steps_for_abandoned_task(service: Service) -> Steps:
     """After a write that starts no task, such as an unchanged deploy, Swarm places none."""
     was_rewritten = service.update is None and service.previous == service.secret_ids
-    if not was_rewritten or service.scaled or service.kind != Kind.REPLICATED:
+    if not was_rewritten or service.last_write_scaled or service.kind != ServiceMode.REPLICATED:
         return ()
     command = Shell(("docker", "service", "update", "--force", service.name))
     return (Step("make Swarm try again", command, when="a node fits by now"),)
 
 
-def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
+def start_error_behind_rollback(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
     """Return the task's error if Swarm rolled back for a task that never started; else empty."""
-    stopped = [task for task in tasks if not task.lost and (task.refused or task.ended_by_itself)]
+    stopped = [
+        task for task in tasks if not task.lost and (task.failed_to_start or task.exited_by_itself)
+    ]
     relevant = [task for task in stopped if wanted & task.secret_ids]
     if not relevant:
         # Swarm also rolls back for a task of the preceding deploy, which had none of the versions.
-        relevant = [task for task in stopped if task.refused]
+        relevant = [task for task in stopped if task.failed_to_start]
     if not relevant:
         return ""
     latest = max(relevant, key=lambda task: task.seen)
     # Only tasks with the same secrets as the latest count. The engine also lists those of earlier
     # updates, which may have had one of the versions, and have crashed on another.
-    if any(task.ended_by_itself for task in relevant if task.secret_ids == latest.secret_ids):
+    if any(task.exited_by_itself for task in relevant if task.secret_ids == latest.secret_ids):
         return ""
     return latest.error
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+Hindrance = StartObstacle
+hindrance_of = start_obstacle_of
+swarmed_back = start_error_behind_rollback

@@ -6,8 +6,8 @@ unhealthy. So a worker's runs are compared with the *usual run*: the shortest on
 version. Rollout records store it, since Swarm keeps few tasks. One short run of a timer is regular:
 the extra one that a rollout starts may have little to do, and the next one is far off.
 
-A service without a ``kind`` is rolled as a worker if ``guess.py`` says so, or if it is of unknown
-kind by ``model/swarm/presumed_kind.py``.
+A service without a ``kind`` is rolled as a worker if ``worker_guess.py`` says so, or if it is of
+unknown kind by ``model/swarm/presumed_kind.py``.
 """
 
 from __future__ import annotations
@@ -17,40 +17,49 @@ from dataclasses import dataclass
 from math import ceil, inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.guess import (
-    LONGEST_RESTART,
-    SHORTEST_RUN,
-    UNFINISHED_RUN,
-    ended_lives,
-    guessed_run,
-    has_timer_delay,
-    is_plainly_a_worker,
-    is_timer,
+from bridge.decide.services.worker_guess import (
+    IMMEDIATE_EXIT_SECONDS,
+    RESTART_TOLERANCE,
+    UNFINISHED_RUN_CAP,
+    finished_task_lifetimes,
+    guess_usual_run_seconds,
+    has_long_restart_delay,
+    is_timer_like,
+    runs_look_like_worker,
     stored_uptime,
-    telling_runs,
+    without_single_long_run,
 )
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.presumed_kind import unknown_until
-from bridge.model.swarm.service import LATELY, Presumed, Service, Task
-from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory
+from bridge.model.swarm.presumed_kind import kind_unknown_until
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, PresumedKind, Service, Task
+from bridge.model.swarm.task_history import (
+    EXIT_OUTCOMES,
+    FAILURE_OUTCOMES,
+    CleanRun,
+    Slot,
+    TaskHistory,
+)
 from bridge.model.swarm.view import SwarmView
 
-REGULAR_SHARE = 1 / 6
+MIN_SHARE_OF_USUAL_RUN = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
 
-_SHARE_AT_START = 0.4
-"""That share for a task which exits within ``SHORTEST_RUN``, as one does that cannot log in."""
+_MIN_SHARE_FOR_IMMEDIATE_EXIT = 0.4
+"""That share for a task which exits at once, as one does that cannot log in.
 
-_OUTLASTING = 2
+The limit is ``IMMEDIATE_EXIT_SECONDS``.
+"""
+
+_OUTLAST_FACTOR = 2
 """The multiple of the longest known run after which a run is not expected to end any more."""
 
-_ENOUGH_RUNS = 3
+_RUNS_TO_OVERRIDE_RECORD = 3
 """The number of runs that outweigh a shorter one on an earlier version."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Runs:
+class WorkerExits:
     """The exits of a service's tasks, compared with its usual run.
 
     Attributes:
@@ -76,35 +85,35 @@ class Runs:
         return [task for task in tasks if task.id not in self.regular]
 
 
-NO_RUNS = Runs()
+NO_WORKER_EXITS = WorkerExits()
 
 
-def runs_of(service: Service, context: Context) -> Runs:
+def worker_exits_of(service: Service, context: Context) -> WorkerExits:
     """Return which exits of a service's tasks are regular."""
     history = context.swarm.history_of(service)
     runs_by_slot = history.runs_by_slot()
     if not any(runs_by_slot):
-        return NO_RUNS
+        return NO_WORKER_EXITS
     record = context.swarm.latest_record(service)
     if not _is_worker(service, record, runs_by_slot):
-        return NO_RUNS
+        return NO_WORKER_EXITS
 
     # No run of a service of unknown kind is too short: those on the former version may have failed.
-    usual = record.run if record and not service.presumed else 0.0
-    expected = 0.0 if has_timer_delay(service) else usual
+    usual = record.run if record and not service.presumed_kind else 0.0
+    expected = 0.0 if has_long_restart_delay(service) else usual
     regular: set[str] = set()
     resting: dict[str, float] = {}
-    slots = [slot.without_outlived_updates() for slot in history.slots]
+    slots = [slot.without_reverted_updates() for slot in history.slots]
     for slot, runs in zip(slots, runs_by_slot, strict=True):
         regular.update(_regular_exits(slot, runs, expected))
-        resting |= _resting(service, slot, regular, context.now)
+        resting |= _task_between_runs(service, slot, regular, context.now)
 
-    if _may_never_have_been_healthy(service, record, context.swarm):
+    if _must_be_seen_running(service, record, context.swarm):
         watch = context.memory.watches.get(service.id)
         seen_running = watch.good if watch else frozenset()
         unseen = regular - seen_running
         resting = {id_: until for id_, until in resting.items() if id_ not in unseen}
-    return Runs(
+    return WorkerExits(
         usual=usual,
         regular=frozenset(regular),
         resting=frozenset(resting),
@@ -119,37 +128,41 @@ def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     if _is_worker(service, swarm.latest_record(service), runs_by_slot):
         return True
-    is_guessed = not (service.exits or service.declared or service.presumed)
-    return is_guessed and is_plainly_a_worker(service, runs_by_slot)
+    is_guessed = not (
+        service.runs_to_completion or service.configured_kind or service.presumed_kind
+    )
+    return is_guessed and runs_look_like_worker(service, runs_by_slot)
 
 
 def _is_worker(
-    service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[Run]]
+    service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[CleanRun]]
 ) -> bool:
     """Return whether a service whose tasks have exited with 0 is known to do so by design."""
-    if service.exits:
+    if service.runs_to_completion:
         return False  # it is a job
-    if service.declared is not None:
-        return service.declared == ServiceKind.WORKER
-    if service.presumed:
-        return service.presumed == Presumed.UNKNOWN
+    if service.configured_kind is not None:
+        return service.configured_kind == ServiceKind.WORKER
+    if service.presumed_kind:
+        return service.presumed_kind == PresumedKind.UNKNOWN
     if record is not None:
         return record.run > 0  # it did so on the former version too
-    return is_plainly_a_worker(service, runs_by_slot)
+    return runs_look_like_worker(service, runs_by_slot)
 
 
-def longest_run(service: Service, swarm: SwarmView) -> float:
+def longest_run_seconds(service: Service, swarm: SwarmView) -> float:
     """Return the whole seconds of the longest run that is known of a worker; 0 if none is."""
     record = swarm.latest_record(service)
     runs_by_slot = swarm.history_of(service).runs_by_slot()
-    runs = [run for runs in runs_by_slot for run in telling_runs(service, runs)]
-    certain = [run for run in runs if not run.doubt]
-    measured = max((max(1, round(run.seconds + run.doubt)) for run in certain or runs), default=0)
+    runs = [run for runs in runs_by_slot for run in without_single_long_run(service, runs)]
+    certain = [run for run in runs if not run.uncertainty]
+    measured = max(
+        (max(1, round(run.seconds + run.uncertainty)) for run in certain or runs), default=0
+    )
     return float(max(measured, record.longest_run if record else 0.0))
 
 
-def proving_time(
-    service: Service, version_ids: frozenset[str], runs: Runs, context: Context
+def run_seconds_needed_for_proof(
+    service: Service, version_ids: frozenset[str], runs: WorkerExits, context: Context
 ) -> float:
     """Return the seconds that a worker's present run must last to prove some versions.
 
@@ -168,82 +181,93 @@ def proving_time(
         return 0.0
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
-    return _time_to_outlast(service, _run_to_outlast(service, record, swarm), timeout)
+    return _uptime_that_counts_as_proof(service, _run_to_outlast(service, record, swarm), timeout)
 
 
-def _time_to_outlast(service: Service, longest: float, timeout: float) -> float:
+def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: float) -> float:
     """Return the seconds after which a run that has not ended is a proof all the same."""
-    if not has_timer_delay(service) and longest > timeout:
+    if not has_long_restart_delay(service) and longest > timeout:
         return 0.0  # one that is always up, and exits only now and then, is as good as a server
-    if service.presumed and service.restart_delay < LATELY:
-        return min(_OUTLASTING * longest, LATELY)  # a task that lasts so long makes it a server
-    if not longest and has_timer_delay(service) and (service.declared or service.presumed):
+    if service.presumed_kind and service.restart_delay < RECENT_FAILURE_SECONDS:
+        # a task that lasts so long makes it a server
+        return min(_OUTLAST_FACTOR * longest, RECENT_FAILURE_SECONDS)
+    if (
+        not longest
+        and has_long_restart_delay(service)
+        and (service.configured_kind or service.presumed_kind)
+    ):
         return timeout  # its runs end, but nobody has seen when
-    return _OUTLASTING * longest
+    return _OUTLAST_FACTOR * longest
 
 
 def _run_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmView) -> float:
-    if record and service.serves and service.declared is None:
+    if record and service.looks_like_server and service.configured_kind is None:
         return record.run  # a longer one may be a server's, which an outage has ended
-    return longest_run(service, swarm)
+    return longest_run_seconds(service, swarm)
 
 
 def shortest_regular_run(usual: float) -> float:
     """Return the seconds below which a run is far shorter than the usual one; 0 if none is."""
-    if usual <= SHORTEST_RUN:
+    if usual <= IMMEDIATE_EXIT_SECONDS:
         return 0.0
-    return max(usual * REGULAR_SHARE, min(usual * _SHARE_AT_START, SHORTEST_RUN))
+    return max(
+        usual * MIN_SHARE_OF_USUAL_RUN,
+        min(usual * _MIN_SHARE_FOR_IMMEDIATE_EXIT, IMMEDIATE_EXIT_SECONDS),
+    )
 
 
-def _is_long_enough(run: Run, usual: float) -> bool:
+def _is_long_enough(run: CleanRun, usual: float) -> bool:
     return max(run.seconds, 0.0) >= shortest_regular_run(usual)
 
 
-def _regular_exits(slot: Slot, runs: Iterable[Run], usual: float) -> list[str]:
+def _regular_exits(slot: Slot, runs: Iterable[CleanRun], usual: float) -> list[str]:
     """Return the ids of a slot's latest tasks, as far back as they all ran for long enough."""
     long_enough = {run.task.id for run in runs if _is_long_enough(run, usual)}
     regular = []
     for task, outcome in zip(reversed(slot.tasks), reversed(slot.outcomes), strict=True):
         if task.id in long_enough:
             regular.append(task.id)
-        elif outcome in EXITS | FAILURES and not task.lost:
+        elif outcome in EXIT_OUTCOMES | FAILURE_OUTCOMES and not task.lost:
             break
     return regular
 
 
-def _exits_early(service: Service, runs_by_slot: Iterable[Sequence[Run]], usual: float) -> bool:
+def _exits_early(
+    service: Service, runs_by_slot: Iterable[Sequence[CleanRun]], usual: float
+) -> bool:
     early = False
     for runs in runs_by_slot:
-        on_spec = _on_spec(service, runs)
+        on_spec = _runs_on_current_spec(service, runs)
         if any(_is_long_enough(run, usual) for run in on_spec):
             return False
         early = early or len(on_spec) > 1
     return early
 
 
-def _on_spec(service: Service, runs: Iterable[Run]) -> list[Run]:
+def _runs_on_current_spec(service: Service, runs: Iterable[CleanRun]) -> list[CleanRun]:
     return [run for run in runs if service.secret_ids <= run.task.secret_ids]
 
 
-def _may_never_have_been_healthy(
-    service: Service, record: RollRecord | None, swarm: SwarmView
-) -> bool:
+def _must_be_seen_running(service: Service, record: RollRecord | None, swarm: SwarmView) -> bool:
     """Return whether a run counts only if it was seen running.
 
     A task that the engine stops for never becoming healthy exits with 0 too. But the runs of a
     timer, and very short ones, are easily missed.
     """
-    if is_timer(service) or (record and 0 < record.run <= SHORTEST_RUN):
+    if is_timer_like(service) or (record and 0 < record.run <= IMMEDIATE_EXIT_SECONDS):
         return False
-    if service.declared == ServiceKind.WORKER and not service.serves:
+    if service.configured_kind == ServiceKind.WORKER and not service.looks_like_server:
         return False
     if record and not record.is_closed:
         return True
-    versions = filter(None, map(swarm.mirror_by_id.get, service.secret_ids))
-    return not all(version.may_be_followed or version.rolled(service.id) for version in versions)
+    versions = filter(None, map(swarm.version_by_id.get, service.secret_ids))
+    return not all(
+        version.is_rollout_complete or version.finished_rollout_to(service.id)
+        for version in versions
+    )
 
 
-def _resting(
+def _task_between_runs(
     service: Service, slot: Slot, regular: Collection[str], now: float
 ) -> dict[str, float]:
     """Return the task that stands in for its successor, with the time until which it does."""
@@ -251,30 +275,30 @@ def _resting(
     if not tasks or any(task.running for task in tasks):
         return {}
     *earlier, latest = tasks
-    if latest.id in regular and service.always_restarts and not latest.ending:
-        exited, until = latest, latest.written + LONGEST_RESTART  # Swarm has yet to replace it
+    if latest.id in regular and service.always_restarts and not latest.should_stop:
+        exited, until = latest, latest.written + RESTART_TOLERANCE  # Swarm has yet to replace it
         since = latest.written
-    elif earlier and latest.coming:
-        exited, until = earlier[-1], latest.created + service.restart_delay + LONGEST_RESTART
+    elif earlier and latest.is_starting:
+        exited, until = earlier[-1], latest.created + service.restart_delay + RESTART_TOLERANCE
         since = latest.created
     else:
         return {}
     # The exit is dated by the engine's clock, which must not prolong the rest by being ahead.
-    in_time = since - LONGEST_RESTART <= now < until
-    stand_in = _stand_in(exited, latest, regular) if in_time else None
+    in_time = since - RESTART_TOLERANCE <= now < until
+    stand_in = _task_counted_as_up(exited, latest, regular) if in_time else None
     return {stand_in.id: until} if stand_in else {}
 
 
-def _stand_in(exited: Task, latest: Task, regular: Collection[str]) -> Task | None:
+def _task_counted_as_up(exited: Task, latest: Task, regular: Collection[str]) -> Task | None:
     if exited.secret_ids == latest.secret_ids:
         return exited if exited.id in regular else None
     # The run ended just as an update began. Swarm has created the successor with the new secrets,
     # and the update leaves it to wait for the restart delay.
-    is_delayed = exited.ended_by_itself and latest.desired_state == "ready"
+    is_delayed = exited.exited_by_itself and latest.desired_state == "ready"
     return latest if is_delayed else None
 
 
-def usual_run(service: Service, context: Context, *, measure: bool) -> float:
+def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> float:
     """Return the usual run for a new rollout record, in seconds; 0 if the service is no worker.
 
     Args:
@@ -282,26 +306,28 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
             none of them has exited yet, the latest record's run still applies.
     """
     swarm = context.swarm
-    if service.exits or service.declared == ServiceKind.SERVER:
+    if service.runs_to_completion or service.configured_kind == ServiceKind.SERVER:
         return 0.0
-    if service.presumed and context.now >= unknown_until(service, swarm, is_leaving=True):
+    if service.presumed_kind and context.now >= kind_unknown_until(service, swarm, is_leaving=True):
         return 0.0
     history = swarm.history_of(service)
     record = swarm.latest_record(service)
     recorded = record.run if record else 0.0
-    runs: list[Run] | None = None
+    runs: list[CleanRun] | None = None
     if measure:
-        runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
+        runs = [
+            run for runs in history.runs_by_slot() for run in _runs_on_current_spec(service, runs)
+        ]
     elif not recorded:
-        runs = _runs_before_doubt(history, swarm)
-    usual = _measured_run(service, runs or (), recorded)
+        runs = _runs_on_trusted_versions(history, swarm)
+    usual = _measured_run_seconds(service, runs or (), recorded)
 
     up_for = _longest_uptime(history, context.now)
-    if service.declared == ServiceKind.WORKER:
-        return usual or float(round(min(up_for, UNFINISHED_RUN)))
-    if service.presumed:
+    if service.configured_kind == ServiceKind.WORKER:
+        return usual or float(round(min(up_for, UNFINISHED_RUN_CAP)))
+    if service.presumed_kind:
         return usual or 1.0  # the length counts only if it is declared a worker later
-    return guessed_run(history, context, usual, runs, up_for)
+    return guess_usual_run_seconds(history, context, usual, runs, up_for)
 
 
 def uptime_to_store(service: Service, context: Context) -> int | None:
@@ -309,43 +335,47 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
 
     An outage soon leaves only health stops in Swarm's history, which look like a worker's runs.
     """
-    if service.declared is not None or service.exits or not service.serves:
+    if (
+        service.configured_kind is not None
+        or service.runs_to_completion
+        or not service.looks_like_server
+    ):
         return None
     swarm = context.swarm
     history = swarm.history_of(service)
     if not any(history.runs_by_slot()) or seems_a_worker(service, swarm):
         return None
     # A running task is left out: it shows its own uptime, and that grows without an event.
-    uptime = ceil(max(ended_lives(history)))
-    is_news = uptime > max(LATELY, 2 * stored_uptime(service, swarm))
+    uptime = ceil(max(finished_task_lifetimes(history)))
+    is_news = uptime > max(RECENT_FAILURE_SECONDS, 2 * stored_uptime(service, swarm))
     return uptime if is_news else None
 
 
-def _measured_run(service: Service, runs: Sequence[Run], recorded: float) -> float:
+def _measured_run_seconds(service: Service, runs: Sequence[CleanRun], recorded: float) -> float:
     """Return the shortest of some runs, or else the recorded one."""
-    usual = _shortest(runs) if runs else recorded
-    if recorded and (len(runs) < _ENOUGH_RUNS or is_timer(service)):
+    usual = _shortest_run_seconds(runs) if runs else recorded
+    if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or is_timer_like(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
         return min(usual, recorded)
     return usual
 
 
-def _runs_before_doubt(history: TaskHistory, swarm: SwarmView) -> list[Run]:
+def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[CleanRun]:
     """Return the runs that no failing version explains."""
     service = history.service
-    if service.serves:
+    if service.looks_like_server:
         return []  # the engine may have stopped its tasks for being unhealthy
     sound = []
     for runs in history.runs_by_slot():
         for run in runs:
-            exited_at_once = run.seconds < SHORTEST_RUN and not is_timer(service)
+            exited_at_once = run.seconds < IMMEDIATE_EXIT_SECONDS and not is_timer_like(service)
             if not (exited_at_once or _had_doubtful_version(run.task, swarm)):
                 sound.append(run)
     return sound
 
 
 def _had_doubtful_version(task: Task, swarm: SwarmView) -> bool:
-    versions = filter(None, map(swarm.mirror_by_id.get, task.secret_ids))
+    versions = filter(None, map(swarm.version_by_id.get, task.secret_ids))
     return any(v.quarantined or v.is_rolling_to(task.service_id) for v in versions)
 
 
@@ -356,10 +386,16 @@ def _longest_uptime(history: TaskHistory, now: float) -> float:
     return max((0.0, *(now - task.seen for task in running)))
 
 
-def _shortest(runs: Sequence[Run]) -> float:
+def _shortest_run_seconds(runs: Sequence[CleanRun]) -> float:
     """Return the whole seconds of the shortest run; at least 1, since 0 stands for a server."""
-    if all(run.doubt for run in runs):
+    if all(run.uncertainty for run in runs):
         shortest = min(run.seconds for run in runs)
     else:
-        shortest = min(run.seconds + run.doubt for run in runs)  # prefer what is known
+        shortest = min(run.seconds + run.uncertainty for run in runs)  # prefer what is known
     return float(max(1, round(shortest)))
+
+
+# Former names, which are released.
+Runs = WorkerExits
+runs_of = worker_exits_of
+usual_run = usual_run_seconds

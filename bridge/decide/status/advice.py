@@ -10,24 +10,24 @@ from bridge.model.advice.table import (
     CORRECT_PATH,
     RESUME_ALL,
     USUAL_STEPS,
-    after_failed_revocation,
+    failed_revocation_steps,
 )
-from bridge.model.cycle.conditions import Condition, Unrevoked
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.conditions import Condition, UnrevokedCredential
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason
 
-_MOST_SERVICES = 5
+_MAX_SERVICES_WITH_STEPS = 5
 """Services whose own steps are given at once."""
 
-_FOR_UNCHECKED = {
-    Unchecked.NO_PASSWORD: Step(
+_STEPS_FOR_UNCHECKED = {
+    UncheckedCause.NO_PASSWORD: Step(
         "request a credential that is checked, which restarts the services", Command("rotate")
     ),
-    Unchecked.INCONCLUSIVE: Step("let the bridge reach the database of `precheck`"),
+    UncheckedCause.INCONCLUSIVE: Step("let the bridge reach the database of `precheck`"),
 }
 
 
-def next_steps(
+def advice_steps_for(
     condition: Condition,
     cause: Reason | None = None,
     *,
@@ -41,7 +41,7 @@ def next_steps(
         gates: Holds that the next version will meet. A pause always counts.
         service: The service to advise on; by default all that the cause applies to.
     """
-    cause = cause or condition.innermost
+    cause = cause or condition.root_reason
     steps = _helpful_steps(condition, cause, service)
     if not steps:
         return ()
@@ -50,10 +50,10 @@ def next_steps(
     if condition.pause is not None:
         gates = (Reason.PAUSED, *gates)
     later = (gate for gate in dict.fromkeys(gates) if gate != cause)
-    return one_after_another([steps, *(_helpful_steps(condition, gate, "") for gate in later)])
+    return join_steps([steps, *(_helpful_steps(condition, gate, "") for gate in later)])
 
 
-def one_after_another(parts: Iterable[Steps]) -> Steps:
+def join_steps(parts: Iterable[Steps]) -> Steps:
     """Join the steps for separate problems, each distinct part once."""
     steps: list[Step] = []
     for first, *rest in filter(None, dict.fromkeys(parts)):
@@ -63,7 +63,7 @@ def one_after_another(parts: Iterable[Steps]) -> Steps:
 
 def steps_for_unchecked(condition: Condition) -> Steps:
     """Return the step that lets ``precheck`` watch the credential in use, if there is one."""
-    step = _FOR_UNCHECKED.get(condition.unchecked) if condition.unchecked else None
+    step = _STEPS_FOR_UNCHECKED.get(condition.unchecked) if condition.unchecked else None
     return (step,) if step else ()
 
 
@@ -76,8 +76,8 @@ def _helpful_steps(condition: Condition, cause: Reason, service: str) -> Steps:
         for case in condition.own_steps
         if case.reason == cause and (not service or case.service in ("", service))
     ]
-    parts = own[:_MOST_SERVICES] or [_usual_steps(condition, cause)]
-    return one_after_another(tuple(_helpful(part, condition, cause)) for part in parts)
+    parts = own[:_MAX_SERVICES_WITH_STEPS] or [_usual_steps(condition, cause)]
+    return join_steps(tuple(_without_useless_steps(part, condition, cause)) for part in parts)
 
 
 def _usual_steps(condition: Condition, cause: Reason) -> Steps:
@@ -92,15 +92,15 @@ def _usual_steps(condition: Condition, cause: Reason) -> Steps:
     return USUAL_STEPS.get(cause, ())
 
 
-def _revocation_steps(credential: Unrevoked) -> Steps:
+def _revocation_steps(credential: UnrevokedCredential) -> Steps:
     user = credential.user or f"of v{credential.version}"
     if not credential.lease:
-        return after_failed_revocation(user)
+        return failed_revocation_steps(user)
     namespace = [f"-namespace={credential.namespace}"] if credential.namespace else []
-    return after_failed_revocation(user, (*namespace, credential.lease))
+    return failed_revocation_steps(user, (*namespace, credential.lease))
 
 
-def _helpful(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step]:
+def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step]:
     """Yield the steps that help. An alternative to a dropped step takes over its place."""
     follows = False
     for step in steps:
@@ -114,11 +114,11 @@ def _helpful(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step
 def _is_useless(step: Step, condition: Condition, cause: Reason) -> bool:
     match step.action:
         case Command(to=None, for_all=False) as command:
-            return command.form in condition.futile
+            return command.form in condition.futile_commands
         case Setting() as setting:
             return setting in condition.configured
         case Write():
             # The pipeline has written the next lease already.
-            return cause == Reason.LEASE_ENDING and condition.has_successor
+            return cause == Reason.LEASE_ENDING and condition.has_newer_version
         case _:
             return False

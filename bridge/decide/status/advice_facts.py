@@ -11,15 +11,15 @@ from functools import cache
 from typing import TypeVar
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.reporting.unrepaired import steps_to_lift
-from bridge.decide.services.unstarted import steps_for_block
-from bridge.decide.status.subject import Subject
+from bridge.decide.rollout.reporting.unrepaired import steps_to_lift_hold
+from bridge.decide.services.unstarted import steps_for_blocked_rollout
+from bridge.decide.status.status_row import StatusRow
 from bridge.decide.versions.approvals import approval_for
-from bridge.decide.versions.cautions import retry_moves_a_service
-from bridge.decide.versions.commands import former_of, is_rolled_back
-from bridge.decide.versions.content_change import cannot_resync
-from bridge.decide.versions.kept_out import rollback_keeping_out
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.command_messages import retry_moves_a_service
+from bridge.decide.versions.commands import default_rollback_target, is_rolled_back
+from bridge.decide.versions.content_change import why_resync_is_impossible
+from bridge.decide.versions.late_writes import rollback_excluding_write
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import (
     ALIAS,
     BASE64URL,
@@ -30,10 +30,10 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, Unrevoked
-from bridge.model.cycle.findings import leading
-from bridge.model.reasons import Family, Reason, State
-from bridge.model.stored.requests import Approval, Do
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, UnrevokedCredential
+from bridge.model.cycle.findings import top_ranked
+from bridge.model.reasons import Reason, ReasonFamily, State
+from bridge.model.stored.requests import Approval, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
@@ -46,40 +46,42 @@ class AdviceFacts:
 
     pause: str | None = None
     held_by: tuple[Reason, ...] = ()
-    futile: frozenset[str] = frozenset()
-    configured: frozenset[Setting] = frozenset()
+    futile_commands: frozenset[str] = frozenset()
+    existing_settings: frozenset[Setting] = frozenset()
 
 
 NO_ADVICE = AdviceFacts()
 
 
-def advice_facts(subject: Subject, swarm: SwarmView) -> AdviceFacts:
+def advice_facts(subject: StatusRow, swarm: SwarmView) -> AdviceFacts:
     """Return a secret's pause, and the commands and keys that would not help it."""
     target = subject.target
     if target is None:
         return NO_ADVICE
-    is_gated = any(hold.reason.family == Family.GATE for hold in subject.lasting_holds())
+    is_gated = any(hold.reason.family == ReasonFamily.GATE for hold in subject.lasting_holds())
     approvals = set(_futile_approvals(target, swarm)) if is_gated else set()
     if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
         approvals.discard("approve")
-        if target.current and rollback_keeping_out(target.current, target.mirrors):
+        if target.current and rollback_excluding_write(target.current, target.mirrors):
             approvals.add("approve")
     return AdviceFacts(
         pause=next((name for name in ("", subject.name) if name in swarm.pauses), None),
-        held_by=tuple(dict.fromkeys(hold.reason for _, hold in subject.holds_on_failing())),
-        futile=_shared_set(*_futile_commands(target, swarm), *sorted(approvals)),
-        configured=_shared_set(*configured_keys(target.secret)),
+        held_by=tuple(
+            dict.fromkeys(hold.reason for _, hold in subject.holds_on_failing_services())
+        ),
+        futile_commands=_interned_set(*_futile_commands(target, swarm), *sorted(approvals)),
+        existing_settings=_interned_set(*settings_already_made(target.secret)),
     )
 
 
-def own_steps(
-    subject: Subject, services: Iterable[ServiceCondition], context: Context
+def rule_specific_steps(
+    subject: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
     """Return the steps that rules have found for a secret, in place of the usual ones."""
     cases = []
     if subject.alarm and subject.alarm.cause == Reason.UNMAPPED:
         cases.append(OwnSteps(Reason.UNMAPPED, "", subject.alarm.steps))
-    lifting = dict(_lifting_steps(subject)) if subject.holds else {}
+    lifting = dict(_steps_to_lift_holds(subject)) if subject.holds else {}
     for hold in (*subject.holds, *subject.notices):
         steps = lifting.get((hold.reason, hold.service)) or hold.steps
         if steps:
@@ -87,49 +89,49 @@ def own_steps(
     for reported in services:
         steps = reported.steps
         service = context.swarm.service_by_name.get(reported.name)
-        if service and reported.reason.family == Family.BLOCKED:
-            versions = context.swarm.mirrors_of(context.instance, subject.name)
-            steps = steps_for_block(service, versions, reported.message)
+        if service and reported.reason.family == ReasonFamily.BLOCKED:
+            versions = context.swarm.versions_of(context.instance, subject.name)
+            steps = steps_for_blocked_rollout(service, versions, reported.message)
         if steps:
             cases.append(OwnSteps(reported.reason, reported.name, steps))
     return tuple(dict.fromkeys(cases))
 
 
-def _lifting_steps(subject: Subject) -> Iterator[tuple[tuple[Reason, str], Steps]]:
+def _steps_to_lift_holds(subject: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
     """Yield the steps for each hold of an unhealthy service, after its reason and the service."""
-    for user, hold in subject.holds_on_failing():
-        if leading(user.findings).reason != Reason.SERVICE_UNHEALTHY:
+    for user, hold in subject.holds_on_failing_services():
+        if top_ranked(user.findings).reason != Reason.SERVICE_UNHEALTHY:
             continue  # after a verdict it is rolled back, and can wait
-        when = None if user.needs_update else "the service needs the held version"
-        steps = tuple(replace(step, when=when) for step in steps_to_lift(hold))
+        when = None if user.is_broken_until_updated else "the service needs the held version"
+        steps = tuple(replace(step, when=when) for step in steps_to_lift_hold(hold))
         yield (hold.reason, hold.service), steps
 
 
-def unusable_correction(secret: str, holds: Iterable[Hold]) -> Reason | None:
+def why_correction_is_unusable(secret: str, holds: Iterable[Hold]) -> Reason | None:
     """Return why the next version of a failing secret cannot be mirrored, if its content is why.
 
     Whoever misspells a field in the correction would else get the same advice again.
     """
     reasons = (hold.reason for hold in holds if hold.secret == secret and not hold.service)
-    return next((reason for reason in reasons if reason.family == Family.CONTENT), None)
+    return next((reason for reason in reasons if reason.family == ReasonFamily.CONTENT), None)
 
 
-def with_failed_correction(condition: Condition, holds: Iterable[Hold]) -> Condition:
+def with_unusable_correction_cause(condition: Condition, holds: Iterable[Hold]) -> Condition:
     """Return a condition with that cause, for a command that has found further holds."""
     if condition.state != State.DEGRADED or condition.cause:
         return condition
-    return replace(condition, cause=unusable_correction(condition.name, holds))
+    return replace(condition, cause=why_correction_is_unusable(condition.name, holds))
 
 
-def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[Unrevoked]:
+def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[UnrevokedCredential]:
     """Yield the credentials whose revocation has failed."""
     for hold in holds:
         if hold.reason != Reason.REVOCATION_FAILED or hold.waits:
             continue
-        version = swarm.mirror_by_id.get(hold.version_id)
+        version = swarm.version_by_id.get(hold.version_id)
         if version and version.leased:
             has_expired = hold.cause is None  # else Vault has refused to shorten or revoke it
-            yield Unrevoked(
+            yield UnrevokedCredential(
                 version=version.identity.version,
                 user=version.leased.user,
                 serial=version.leased.serial,
@@ -139,31 +141,35 @@ def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[U
 
 
 @cache
-def _shared_set(*members: _Member) -> frozenset[_Member]:
+def _interned_set(*members: _Member) -> frozenset[_Member]:
     """Return one object for equal sets: there are few of them, and each secret keeps one."""
     return frozenset(members)
 
 
-def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
+def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[RequestCommand]:
     """Yield the commands that would be refused for a secret, or would change nothing."""
     name, versions = target.secret.name, target.mirrors
     pending = swarm.wishes.get(name)
     is_withdrawn = bool(versions and target.deletion_of(versions[0]))
     if is_withdrawn or not retry_moves_a_service(versions, swarm):
-        yield Do.RETRY
+        yield RequestCommand.RETRY
     # The command goes by the labels, which may lag behind Vault's answers.
-    former = former_of(versions, pending, facts_of=target.facts_of)
-    if former is None or former != former_of(versions, pending):
-        yield Do.ROLLBACK
+    former = default_rollback_target(versions, pending, facts_of=target.facts_of)
+    if former is None or former != default_rollback_target(versions, pending):
+        yield RequestCommand.ROLLBACK
     elif _is_newest_in_use(former, versions, swarm):
-        yield Do.ROLLBACK  # the newer version is held, or services have left it again
+        yield RequestCommand.ROLLBACK  # the newer version is held, or services have left it again
     # During a pause, ``resume`` lifts only that.
     if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
-        yield Do.RESUME
-    if not target.secret.leased or target.on_trial or swarm.wish_to(Do.ROTATE, name):
-        yield Do.ROTATE
-    if cannot_resync(target.secret):
-        yield Do.RESYNC
+        yield RequestCommand.RESUME
+    if (
+        not target.secret.leased
+        or target.is_rotation_unfinished
+        or swarm.pending_request(RequestCommand.ROTATE, name)
+    ):
+        yield RequestCommand.ROTATE
+    if why_resync_is_impossible(target.secret):
+        yield RequestCommand.RESYNC
 
 
 def _is_newest_in_use(
@@ -172,7 +178,7 @@ def _is_newest_in_use(
     return version == next((v for v in versions if v.id in swarm.services_by_secret), None)
 
 
-def _futile_approvals(target: Target, swarm: SwarmView) -> Iterator[str]:
+def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
     """Yield the forms of ``approve`` that would find no version to approve."""
     plain = Approval(version=0, created="", at="", why="", by="")
     forms = {
@@ -185,7 +191,7 @@ def _futile_approvals(target: Target, swarm: SwarmView) -> Iterator[str]:
             yield command.form
 
 
-def configured_keys(secret: DesiredSecret) -> Iterator[Setting]:
+def settings_already_made(secret: DesiredSecret) -> Iterator[Setting]:
     """Yield the settings that a step may advise, and that the secret has already."""
     if secret.aliases:
         yield ALIAS

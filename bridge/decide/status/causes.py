@@ -9,28 +9,30 @@ from collections.abc import Iterator
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import first_expiry, has_lost_credential
-from bridge.decide.status.advice_facts import unusable_correction
-from bridge.decide.status.findings import Findings
-from bridge.decide.status.subject import Subject
+from bridge.decide.status.advice_facts import why_correction_is_unusable
+from bridge.decide.status.findings import SecretFindings
+from bridge.decide.status.status_row import StatusRow
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.findings import StatusFinding, leading
+from bridge.model.cycle.findings import StatusFinding, top_ranked
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import NOBODY_AWAITED, Alert, Expiry, Family, Reason, State
-from bridge.model.vault.view import NOT_ASKED
+from bridge.model.reasons import NEEDS_NOBODY, Alert, EffectOfExpiry, Reason, ReasonFamily, State
+from bridge.model.vault.view import NOT_QUERIED
 
 
-def cause_of(subject: Subject, findings: Findings, context: Context) -> Reason | None:
+def root_cause_of(subject: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
     """Return the reason behind the finding that is shown; None if that is the innermost."""
     shown = findings.shown
     if shown.reason == Reason.UP_TO_DATE:
         return None
-    for cause in _causes(subject, findings, context):
+    for cause in _candidate_causes(subject, findings, context):
         if cause not in (None, shown.reason):
             return cause
     return None
 
 
-def _causes(subject: Subject, findings: Findings, context: Context) -> Iterator[Reason | None]:
+def _candidate_causes(
+    subject: StatusRow, findings: SecretFindings, context: Context
+) -> Iterator[Reason | None]:
     """Yield the answer of each rule, the most pressing first."""
     shown = findings.shown
     if subject.target and shown.state in (State.HELD, State.DEGRADED):
@@ -38,27 +40,27 @@ def _causes(subject: Subject, findings: Findings, context: Context) -> Iterator[
     yield _failed_revocation(subject, shown)
     if _unmanaged_alias(subject, shown):
         yield Reason.ALIAS_UNMANAGED
-    if _repaired_deploys(subject, shown):
+    if _stale_deploys_being_repaired(subject, shown):
         yield Reason.STALE_DEPLOY
     yield _why_credential_expires(subject, findings)
     if shown.state == State.DEGRADED:
-        yield unusable_correction(subject.name, subject.lasting_holds())
+        yield why_correction_is_unusable(subject.name, subject.lasting_holds())
 
 
-def explained(message: str, subject: Subject, shown: StatusFinding) -> str:
+def with_causes_in_message(message: str, subject: StatusRow, shown: StatusFinding) -> str:
     """Return a message together with the deploys or losses that have caused the finding."""
-    parts = [notice.message for notice in _repaired_deploys(subject, shown)]
+    parts = [notice.message for notice in _stale_deploys_being_repaired(subject, shown)]
     if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
-        parts += _losses(subject)
+        parts += _dead_credential_messages(subject)
     parts.append(message)
     if alias := _unmanaged_alias(subject, shown):
         parts.append(alias.message)
     return "; ".join(filter(None, parts))
 
 
-def _losses(subject: Subject) -> Iterator[str]:
+def _dead_credential_messages(subject: StatusRow) -> Iterator[str]:
     """Yield a sentence for each dead credential that a service has yet to get over."""
-    dead = {v.id: v for user in subject.users if (v := user.dead_credential)}
+    dead = {v.id: v for user in subject.services if (v := user.dead_credential)}
     for version in dead.values():
         fate = "was revoked, or has expired"
         if version.leased and version.leased.dead:
@@ -68,14 +70,14 @@ def _losses(subject: Subject) -> Iterator[str]:
         yield f"the credential of {version.docker_name} {fate}"
 
 
-def _unmanaged_alias(subject: Subject, shown: StatusFinding) -> Hold | None:
+def _unmanaged_alias(subject: StatusRow, shown: StatusFinding) -> Hold | None:
     """Return the notice on an alias through which deploys bring a value that the bridge lacks."""
-    if shown.reason.family != Family.DEPLOY:
+    if shown.reason.family != ReasonFamily.DEPLOY:
         return None
     return next(reversed(subject.notices_for(Reason.ALIAS_UNMANAGED)), None)
 
 
-def _repaired_deploys(subject: Subject, shown: StatusFinding) -> list[Hold]:
+def _stale_deploys_being_repaired(subject: StatusRow, shown: StatusFinding) -> list[Hold]:
     """Return the notices on stale deploys, if the present rollout only repairs one."""
     if shown.state != State.ROLLING:
         return []
@@ -85,7 +87,9 @@ def _repaired_deploys(subject: Subject, shown: StatusFinding) -> list[Hold]:
     return notices if any(notice.waits for notice in notices) else []
 
 
-def _why_no_working_value(subject: Subject, findings: Findings, context: Context) -> Reason | None:
+def _why_no_working_value(
+    subject: StatusRow, findings: SecretFindings, context: Context
+) -> Reason | None:
     shown = findings.shown
     obstacle = _obstacle_to_new_value(subject, context)
     inner = (obstacle.cause or obstacle.reason) if obstacle else None
@@ -93,35 +97,35 @@ def _why_no_working_value(subject: Subject, findings: Findings, context: Context
     if has_lost_credential(subject.deadlines) or shown.reason == Reason.LEASE_ENDING:
         if inner not in (None, Reason.WINDOW_CLOSED):
             return inner
-        alarm = _first_alarm(subject)
+        alarm = _first_expiry_alarm(subject)
         if alarm and alarm.cause:
             return alarm.cause
     if shown.reason == Reason.SERVICE_UNHEALTHY:
         return _why_tasks_fail(subject)
     # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
-    if inner is None or inner.alert == Alert.NO or inner.family == Family.WITHDRAWN:
+    if inner is None or inner.alert == Alert.NO or inner.family == ReasonFamily.WITHDRAWN:
         return None
-    return inner if _asks_for_new_value(shown.reason) else None
+    return inner if _calls_for_new_value(shown.reason) else None
 
 
-def _why_tasks_fail(subject: Subject) -> Reason | None:
-    for user, hold in subject.holds_on_failing():
-        if user.needs_update or hold.reason == Reason.RELEASE_FAILED:
+def _why_tasks_fail(subject: StatusRow) -> Reason | None:
+    for user, hold in subject.holds_on_failing_services():
+        if user.is_broken_until_updated or hold.reason == Reason.RELEASE_FAILED:
             return hold.reason
     return Reason.LEASE_VANISHED if subject.is_locked_out() else None
 
 
-def _asks_for_new_value(reason: Reason) -> bool:
-    return reason.family == Family.FAILED or reason == Reason.CHANGED_MEANWHILE
+def _calls_for_new_value(reason: Reason) -> bool:
+    return reason.family == ReasonFamily.FAILED or reason == Reason.CHANGED_MEANWHILE
 
 
-def _first_alarm(subject: Subject) -> Hold | None:
+def _first_expiry_alarm(subject: StatusRow) -> Hold | None:
     return next((h for h in subject.lasting_holds() if h.reason == Reason.LEASE_ENDING), None)
 
 
-def _failed_revocation(subject: Subject, shown: StatusFinding) -> Reason | None:
+def _failed_revocation(subject: StatusRow, shown: StatusFinding) -> Reason | None:
     """Return why a revocation fails, which an intended hold such as a pause must not hide."""
-    if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NOBODY_AWAITED:
+    if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NEEDS_NOBODY:
         return None
     for hold in subject.lasting_holds():
         if hold.reason == Reason.REVOCATION_FAILED:
@@ -129,42 +133,42 @@ def _failed_revocation(subject: Subject, shown: StatusFinding) -> Reason | None:
     return None
 
 
-def _why_credential_expires(subject: Subject, findings: Findings) -> Reason | None:
+def _why_credential_expires(subject: StatusRow, findings: SecretFindings) -> Reason | None:
     if findings.shown.rank == Rank.EXPIRES_IN_OUTAGE:
         return findings.shown.cause
     if subject.alarm:
         return Reason.UNMAPPED if subject.alarm.cause == Reason.UNMAPPED else None
     # An outage of Vault may have cost a failing service the credential of another secret.
-    for user in findings.users:
-        if user.name in subject.outages and leading(user.findings).state == State.DEGRADED:
+    for user in findings.services:
+        if user.name in subject.outages and top_ranked(user.findings).state == State.DEGRADED:
             return subject.outages[user.name]
     return None
 
 
-def shown_deadline(subject: Subject, context: Context) -> float | None:
+def expiry_to_show(subject: StatusRow, context: Context) -> float | None:
     """Return when the credential in use expires, if its replacement is held up."""
     if not subject.deadlines or has_lost_credential(subject.deadlines):
         return None
     obstacle = _obstacle_to_new_value(subject, context)
-    if subject.target is None or _first_alarm(subject) or _blocks_until_expiry(obstacle):
+    if subject.target is None or _first_expiry_alarm(subject) or _hold_lasts_until_expiry(obstacle):
         return first_expiry(subject.deadlines, context)
     return None
 
 
-def _obstacle_to_new_value(subject: Subject, context: Context) -> Hold | None:
+def _obstacle_to_new_value(subject: StatusRow, context: Context) -> Hold | None:
     """Return the lasting hold that keeps the next version from being mirrored or issued."""
     target = subject.target
     if target is None or target.hold is None or target.hold.waits:
         return None
-    if context.vault.paths.get(target.secret.source) == NOT_ASKED:
+    if context.vault.paths.get(target.secret.source) == NOT_QUERIED:
         return None  # nothing is known about Vault
     return target.hold
 
 
-def _blocks_until_expiry(obstacle: Hold | None) -> bool:
-    if obstacle is None or obstacle.reason.expiry == Expiry.LIFTS:
+def _hold_lasts_until_expiry(obstacle: Hold | None) -> bool:
+    if obstacle is None or obstacle.reason.expiry == EffectOfExpiry.LIFTS:
         return False
     if obstacle.reason == Reason.ROLL_FAILED:
         return False  # the next try comes before the expiry
     # An outage of Vault has one line for all secrets, which names the first expiry.
-    return obstacle.reason.family != Family.VAULT_AWAY
+    return obstacle.reason.family != ReasonFamily.VAULT_AWAY

@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from bridge.decide.decision import Decision
 from bridge.decide.hand_made import HandMadeSecret
-from bridge.decide.services.files import files_of
-from bridge.decide.versions.adoption import never_adopted
+from bridge.decide.services.files import service_files_of
+from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
 from bridge.model.advice.table import NAME_ALIAS
 from bridge.model.configuration.desired import DesiredSecret
@@ -19,12 +19,12 @@ from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.conditions import HandMadeUse, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.same_content import same_content
+from bridge.model.stored.same_content import same_value_ids
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 
 
 def report_hand_made(
@@ -33,8 +33,10 @@ def report_hand_made(
     """Return a hold or a notice for each secret and service."""
     holds: list[Hold] = []
     notices: list[Hold] = []
-    for (name, service_id), kept in grouped(_kept(hand_made, instance, swarm)).items():
-        service, versions = swarm.service_by_id[service_id], swarm.mirrors_of(instance, name)
+    for (name, service_id), kept in grouped(
+        _still_used_hand_made(hand_made, instance, swarm)
+    ).items():
+        service, versions = swarm.service_by_id[service_id], swarm.versions_of(instance, name)
         names = " and ".join(sorted(each.docker_secret.name for each in kept))
         report = Hold(
             secret=name,
@@ -51,7 +53,9 @@ def report_hand_made(
     return Decision(holds=tuple(holds), notices=tuple(notices))
 
 
-def uses_of(hand_made: Iterable[HandMadeSecret], swarm: SwarmView) -> tuple[HandMadeUse, ...]:
+def hand_made_uses(
+    hand_made: Iterable[HandMadeSecret], swarm: SwarmView
+) -> tuple[HandMadeUse, ...]:
     """Return hand-made Docker secrets as a condition has them."""
     uses = []
     for each in hand_made:
@@ -69,19 +73,19 @@ def uses_of(hand_made: Iterable[HandMadeSecret], swarm: SwarmView) -> tuple[Hand
     return tuple(uses)
 
 
-def _kept(
+def _still_used_hand_made(
     hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
 ) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
     """Yield each Docker secret that a service keeps, keyed by the secret and the service's id."""
     for each in hand_made:
-        if each.docker_secret.id in swarm.being_adopted(each.secret):
+        if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
             continue
         for service in swarm.services_by_secret.get(each.docker_secret.id, ()):
-            if not _is_left_to_rollout(each, service, instance, swarm):
+            if not _is_handled_by_rollout(each, service, instance, swarm):
                 yield (each.secret, service.id), each
 
 
-def _is_left_to_rollout(
+def _is_handled_by_rollout(
     hand_made: HandMadeSecret, service: Service, instance: str, swarm: SwarmView
 ) -> bool:
     """Return whether a rollout replaces the Docker secret, or reports why it cannot."""
@@ -94,11 +98,11 @@ def _is_left_to_rollout(
     mapping = next((m for m in entry.services if m.service == service.name), None)
     if mapping is None:
         return False
-    files = files_of(
+    files = service_files_of(
         service,
         entry.name,
         mapping.files,
-        {version.id for version in swarm.mirrors_of(instance, entry.name)},
+        {version.id for version in swarm.versions_of(instance, entry.name)},
         swarm,
         named=entry.content.by_file,
         former_names=entry.former_names,
@@ -108,14 +112,14 @@ def _is_left_to_rollout(
 
 def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVersion]) -> bool:
     """Return whether the value in force replaced another one after a Docker secret was made."""
-    usable = [version for version in versions if not version.withdrawn]
+    usable = [version for version in versions if not version.is_quarantined_for_all]
     if not usable:
         return False
     current, *older = usable
     if current.identity.source.leased:
         return current.identity.version > 1 and current.created > docker_secret.created
 
-    same_ids = same_content(current, older)
+    same_ids = same_value_ids(current, older)
     same = [v for v in usable if v.id in same_ids or v.identity == current.identity]
     first = min(same, key=by_order)
     # The label still knows of a former value whose version was pruned.
@@ -126,7 +130,7 @@ def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVer
     # Vault may have had a rotation before the bridge mirrored anything. Nobody has compared those
     # versions, so any later write counts.
     is_later_write = first.identity.version > 1 and not first.adopted
-    return is_later_write and moment(first.identity.created) > docker_secret.created
+    return is_later_write and parse_seconds(first.identity.created) > docker_secret.created
 
 
 def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[SecretVersion]) -> Steps:
@@ -151,7 +155,7 @@ def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[Secre
     if entry.aliases and service.stack:
         page = "how-to/from-hand-rotation.md#4-name-the-aliases-in-the-stack-files"
         steps = (replace(NAME_ALIAS, text=f"{NAME_ALIAS.text}, and deploy it", page=page),)
-    if not never_adopted(entry):
+    if not why_not_adoptable(entry):
         first, *further = _adoption_steps(entry, docker_secret)
         return (*steps, replace(first, then=False), *further)
     text = f"list {service.name} below `secrets.{entry.name}.services`"

@@ -9,7 +9,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def needs_update(rollout: ServiceRollout, secret: str) -> bool:
+def is_broken_until_updated(rollout: ServiceRollout, secret: str) -> bool:
     """Return whether a service is known not to work until it gets another version of a secret.
 
     Without such knowledge, a release with a bug is the likelier cause of its crashes.
@@ -19,11 +19,11 @@ def needs_update(rollout: ServiceRollout, secret: str) -> bool:
         return True
     if (
         binding.current
-        and binding.current.id in _dead_ids(binding, rollout) | binding.target.lapsed
+        and binding.current.id in _dead_ids(binding, rollout) | binding.target.presumed_expired_ids
     ):
         return True
     # Swarm starts no task while any of the spec's secrets is removed.
-    return any(other.dangling for other in rollout.bindings.values())
+    return any(other.names_removed_secret for other in rollout.bindings.values())
 
 
 def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | None:
@@ -40,7 +40,9 @@ def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | Non
     if change is None or change.was_deferred:
         return None  # the former credential of a service at 0 is revoked without harm
     dead_ids = change.baseline_ids & _dead_ids(binding, rollout)
-    return next((version for version in binding.target.own if version.id in dead_ids), None)
+    return next(
+        (version for version in binding.target.all_versions if version.id in dead_ids), None
+    )
 
 
 def _dead_ids(binding: Binding, rollout: ServiceRollout) -> set[str]:

@@ -14,19 +14,21 @@ from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Task
 from bridge.model.swarm.view import SwarmView, grouped
 
-_MOST_TASKS = 10
+_MAX_TASKS_IN_MESSAGE = 10
 """Tasks of one node that a message names."""
 
-_SHORT_ID = 12
+_SHORT_ID_LENGTH = 12
 """The length of a task's id in ``docker service ps``."""
 
 
-def tasks_left_behind(secret: str, service_names: Iterable[str], context: Context) -> list[Task]:
+def outdated_tasks_on_down_nodes(
+    secret: str, service_names: Iterable[str], context: Context
+) -> list[Task]:
     """Return the tasks on lost nodes that may have a former version of a secret."""
     swarm = context.swarm
     if not swarm.lost_tasks:
         return []
-    version_ids = {version.id for version in swarm.mirrors_of(context.instance, secret)}
+    version_ids = {version.id for version in swarm.versions_of(context.instance, secret)}
     behind: set[Task] = set()
     # The task's own version may be unknown: it was hand-made, or somebody has removed it.
     for name in service_names:
@@ -41,7 +43,7 @@ def tasks_left_behind(secret: str, service_names: Iterable[str], context: Contex
     return [task for task in behind if task.live and task.lost]
 
 
-def reason_and_message(
+def with_lost_task_warning(
     shown: StatusFinding, tasks: Sequence[Task], swarm: SwarmView
 ) -> tuple[Reason, str]:
     """Return a finding's reason and message with this warning, which no other one may displace."""
@@ -55,10 +57,12 @@ def reason_and_message(
 
 
 def _warning(node: str, tasks: Sequence[Task], swarm: SwarmView) -> str:
-    names = sorted(f"task {task.id[:_SHORT_ID]} of {_service_name(task, swarm)}" for task in tasks)
-    listed = ", ".join(names[:_MOST_TASKS])
-    if len(names) > _MOST_TASKS:
-        listed += f" and {len(names) - _MOST_TASKS} more"
+    names = sorted(
+        f"task {task.id[:_SHORT_ID_LENGTH]} of {_service_name(task, swarm)}" for task in tasks
+    )
+    listed = ", ".join(names[:_MAX_TASKS_IN_MESSAGE])
+    if len(names) > _MAX_TASKS_IN_MESSAGE:
+        listed += f" and {len(names) - _MAX_TASKS_IN_MESSAGE} more"
     return f"{listed} may still run a former version on the node {node}, which is down"
 
 

@@ -8,7 +8,7 @@ from typing import TypeVar
 from bridge.former_paths import retired_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.findings import StatusFinding
-from bridge.model.text.engine_phrases import in_plain_words
+from bridge.model.text.engine_phrases import translate_engine_phrases
 
 _Reported = TypeVar("_Reported", Condition, ServiceCondition, Hold, StatusFinding)
 
@@ -17,7 +17,7 @@ def with_plain_message(reported: _Reported) -> _Reported:
     """Return a condition or hold whose own message has the engine's phrases translated."""
     if not reported.message:
         return reported
-    return replace(reported, message=in_plain_words(reported.message))
+    return replace(reported, message=translate_engine_phrases(reported.message))
 
 
 __getattr__ = retired_names(__name__)

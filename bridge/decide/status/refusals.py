@@ -2,7 +2,7 @@
 
 When a server refuses an action, the leader keeps a backoff in its memory and tries again later.
 Commands run in their own processes, so `status` would show that change as in progress for ever.
-The leader therefore stores one ``Refusal`` for each such secret in the state config.
+The leader therefore stores one ``RefusedWrite`` for each such secret in the state config.
 
 ``refusals`` chooses what the leader stores. The other public functions read it back.
 """
@@ -13,24 +13,24 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.versions.refused_adoptions import ends_an_adoption
+from bridge.decide.versions.refused_adoptions import is_final_adoption_refusal
 from bridge.former_paths import retired_names
 from bridge.model.advice.step import Step
-from bridge.model.cycle.actions import Chain, TendGeneration, action_key, concerns
+from bridge.model.cycle.actions import Chain, TendGeneration, action_key, affected_names
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
-from bridge.model.stored.verdicts import Refusal
+from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 
-OFTEN = 4
+TRANSIENT_FAILURES_TO_STORE = 4
 """Consecutive failures after which even a transient error is stored: somebody may have to act."""
 
 
-def refusals(
+def refusals_to_store(
     names: frozenset[str], chains: Iterable[Chain], context: Context, holds: Iterable[Hold] = ()
-) -> Mapping[str, Refusal]:
+) -> Mapping[str, RefusedWrite]:
     """Return the servers' refusals by secret name, each with the time of its first occurrence.
 
     Args:
@@ -43,9 +43,9 @@ def refusals(
 
     # Collect what is refused now. A failed revocation yields to a refusal that delays a version.
     unrevoked = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED and hold.cause]
-    refused = {hold.secret: Refusal(hold.reason, hold.message, "", ()) for hold in unrevoked}
+    refused = {hold.secret: RefusedWrite(hold.reason, hold.message, "", ()) for hold in unrevoked}
     backoffs = _unreported_backoffs(context.memory, unrevoked, chains)
-    refused |= _refusals_behind(backoffs, names)
+    refused |= _refusals_from_backoffs(backoffs, names)
 
     # Keep a stored refusal while its action is tried again, as by a new leader without backoffs.
     stored = context.swarm.refusals
@@ -70,7 +70,7 @@ def _secrets_acted_on(chains: Iterable[Chain]) -> set[str]:
     names: set[str] = set()
     for chain in chains:
         for action in chain:
-            secrets, _service = concerns(action)
+            secrets, _service = affected_names(action)
             names.update(secrets)
     return names
 
@@ -88,22 +88,24 @@ def _unreported_backoffs(
     return backoffs
 
 
-def _refusals_behind(backoffs: Mapping[str, Backoff], names: frozenset[str]) -> dict[str, Refusal]:
+def _refusals_from_backoffs(
+    backoffs: Mapping[str, Backoff], names: frozenset[str]
+) -> dict[str, RefusedWrite]:
     """Return one undated refusal for each of the named secrets that has a lasting error."""
-    by_name: dict[str, Refusal] = {}
+    by_name: dict[str, RefusedWrite] = {}
     for key, backoff in backoffs.items():
-        if backoff.passes and backoff.tries < OFTEN:
+        if backoff.passes and backoff.tries < TRANSIENT_FAILURES_TO_STORE:
             continue  # a transient error is usually gone by the next try
         if backoff.reason == Reason.REVOCATION_FAILED:
             continue  # it is final, so it is recorded on the version and not retried
-        if ends_an_adoption(key, backoff):
+        if is_final_adoption_refusal(key, backoff):
             continue  # it would show the rollouts of the next minutes as held
         services = (backoff.service,) if backoff.service else ()
         for name in names & set(backoff.secrets):
             earlier = by_name.get(name)
             if earlier is None or not services:
                 # A refusal for the whole secret replaces one for some of its services.
-                by_name[name] = Refusal(backoff.reason, backoff.message, "", services)
+                by_name[name] = RefusedWrite(backoff.reason, backoff.message, "", services)
             elif earlier.services:
                 # Several services share the message of the first.
                 all_services = tuple(sorted({*earlier.services, *services}))
@@ -120,16 +122,20 @@ def stored_revocation_holds(holds: Iterable[Hold], swarm: SwarmView) -> Iterator
             yield Hold(secret=name, reason=stored.reason, message=stored.text, steps=steps)
 
 
-def refusal_hold(name: str, refusal: Refusal) -> Hold:
+def refusal_hold(name: str, refusal: RefusedWrite) -> Hold:
     """Return the hold that reports a secret's stored refusal."""
     service = refusal.services[0] if refusal.services else ""
     return Hold(secret=name, reason=refusal.reason, message=refusal.text, service=service)
 
 
-def obstructing_refusal(name: str, swarm: SwarmView) -> Refusal | None:
+def refusal_blocking_next_version(name: str, swarm: SwarmView) -> RefusedWrite | None:
     """Return the stored refusal that holds up a secret's next version; a revocation's does not."""
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+refusals = refusals_to_store

@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 
-from bridge.decide.rollout.judging.records import changed_at
-from bridge.decide.status.lost_tasks import reason_and_message
+from bridge.decide.rollout.judging.records import last_rollout_event_at
+from bridge.decide.status.lost_tasks import with_lost_task_warning
 from bridge.decide.status.plain_messages import with_plain_message
-from bridge.decide.status.subject import User
+from bridge.decide.status.status_row import ServiceOfSecret
 from bridge.model.cycle.conditions import ServiceCondition, ServiceFailure
-from bridge.model.cycle.findings import StatusFinding, leading, outranked
+from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import in_plain_words
+from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.versions.version_name import VersionName
 
 
 def service_condition(
-    user: User,
+    user: ServiceOfSecret,
     versions: Sequence[SecretVersion],
     swarm: SwarmView,
     *,
@@ -33,31 +33,31 @@ def service_condition(
     Args:
         lost_tasks: The tasks of any service that may run a former version on a lost node.
     """
-    shown = leading(user.findings)
+    shown = top_ranked(user.findings)
     service = swarm.service_by_name.get(user.name)
     own_lost_tasks = [task for task in lost_tasks if service and task.service_id == service.id]
-    reason, message = reason_and_message(shown, own_lost_tasks, swarm)
+    reason, message = with_lost_task_warning(shown, own_lost_tasks, swarm)
     return ServiceCondition(
         name=user.name,
         version=user.version,
         state=shown.state,
         reason=reason,
-        message=in_plain_words(message) if message else "",
-        tasks=_tasks(user, shown, service, versions, swarm) if service else None,
-        changed=changed_at(service, versions) if service else None,
+        message=translate_engine_phrases(message) if message else "",
+        tasks=_shown_task_counts(user, shown, service, versions, swarm) if service else None,
+        changed=last_rollout_event_at(service, versions) if service else None,
         asked_by=user.asked_by,
         phase=status.phase if status else None,
         is_named=shown.is_named,
         error=shown.error,
         steps=shown.steps,
-        outranked=tuple(map(with_plain_message, outranked(user.findings, shown))),
+        outranked=tuple(map(with_plain_message, outranked_findings(user.findings, shown))),
         hidden_failure=_hidden_failure(user, shown, status),
         version_name=_version_name(user, service, versions) if service else None,
     )
 
 
-def _tasks(
-    user: User,
+def _shown_task_counts(
+    user: ServiceOfSecret,
     shown: StatusFinding,
     service: Service,
     versions: Sequence[SecretVersion],
@@ -68,11 +68,11 @@ def _tasks(
     # The service has no version to count, and 0/2 would read as an outage.
     tasks = swarm.tasks_by_service.get(service.id, ())
     running = sum(task.running and not task.lost for task in tasks)
-    return _shared_counts(running, service.desired_tasks)
+    return _interned_counts(running, service.desired_tasks)
 
 
 def _version_name(
-    user: User, service: Service, versions: Sequence[SecretVersion]
+    user: ServiceOfSecret, service: Service, versions: Sequence[SecretVersion]
 ) -> VersionName | None:
     for version in versions:
         if version.identity.version == user.version and version.id in service.secret_ids:
@@ -81,16 +81,16 @@ def _version_name(
 
 
 def _hidden_failure(
-    user: User, shown: StatusFinding, status: RolloutStatus | None
+    user: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
 ) -> ServiceFailure | None:
     """Return how a service fails, although its status shows the update that may repair it."""
     if shown.state == State.DEGRADED:
         return None
     if status and shown.secret in status.failures:
         return ServiceFailure(status.failures[shown.secret], "it has to leave a failed version")
-    for finding in outranked(user.findings, shown):
+    for finding in outranked_findings(user.findings, shown):
         if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
-            return ServiceFailure(finding.reason, in_plain_words(finding.message))
+            return ServiceFailure(finding.reason, translate_engine_phrases(finding.message))
     return None
 
 
@@ -101,10 +101,10 @@ def task_counts(
     version_ids = service.secret_ids.intersection(version.id for version in versions)
     tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids else ()
     ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
-    return _shared_counts(ready, service.desired_tasks)
+    return _interned_counts(ready, service.desired_tasks)
 
 
 @lru_cache(maxsize=1024)
-def _shared_counts(ready: int, desired: int) -> tuple[int, int]:
+def _interned_counts(ready: int, desired: int) -> tuple[int, int]:
     """Return one shared pair, since thousands of conditions have the same few counts."""
     return ready, desired

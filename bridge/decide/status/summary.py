@@ -5,25 +5,33 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from bridge.decide.context import STATE_IS_LOST, Context, backoffs_of
-from bridge.decide.credentials.deadlines import Deadline
-from bridge.decide.credentials.expiry import services_in_outage, with_first_expiry
-from bridge.decide.credentials.generations import Credentials, Generations, generations_by_name
-from bridge.decide.credentials.stage import Stage
-from bridge.decide.decision import NOTHING, Decision
-from bridge.decide.rollout.step import Services
+from bridge.decide.context import STATE_LOST_MESSAGE, Context, backoffs_of
+from bridge.decide.credentials.deadlines import CredentialDeadline
+from bridge.decide.credentials.expiry import (
+    services_at_risk_in_outage,
+    with_expiry_in_outage_message,
+)
+from bridge.decide.credentials.generations import Generations, LeaseDecision, generations_by_name
+from bridge.decide.credentials.stage import GenerationStage
+from bridge.decide.decision import EMPTY_DECISION, Decision
+from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.status.conditions import build_condition
-from bridge.decide.status.findings import Findings, findings_of
+from bridge.decide.status.findings import SecretFindings, findings_of
+from bridge.decide.status.other_findings import non_rollout_findings
 from bridge.decide.status.plain_messages import with_plain_message
-from bridge.decide.status.refusals import refusals, stored_revocation_holds
-from bridge.decide.status.reported import reported_findings
-from bridge.decide.status.subject import Subject, users_of, users_without, with_hand_made_users
-from bridge.decide.status.vault_errors import seen_in_vault
-from bridge.decide.versions.choose import Versions
-from bridge.decide.versions.content_change import changed_contents
+from bridge.decide.status.refusals import refusals_to_store, stored_revocation_holds
+from bridge.decide.status.status_row import (
+    StatusRow,
+    services_of_secret,
+    unserved_services,
+    with_hand_made_services,
+)
+from bridge.decide.status.vault_errors import vault_errors_to_publish
+from bridge.decide.versions.choose import VersionDecision
+from bridge.decide.versions.content_change import content_change_notices
 from bridge.decide.versions.flaw_warnings import flaw_warnings
-from bridge.decide.versions.overdue import Age, age_of
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.overdue import MaxAgeDeadline, max_age_deadline_of
+from bridge.decide.versions.target import SecretTarget
 from bridge.former_paths import retired_names
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
@@ -34,16 +42,16 @@ from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import grouped
 
 
-def summarise(
+def assemble_plan(
     decision: Decision,
-    versions: Versions,
-    services: Services,
-    credentials: Credentials,
+    versions: VersionDecision,
+    services: RolloutDecision,
+    credentials: LeaseDecision,
     context: Context,
     *,
-    aliases: Decision = NOTHING,
+    aliases: Decision = EMPTY_DECISION,
     generations: Generations | None = None,
-    deadlines: Sequence[Deadline] = (),
+    deadlines: Sequence[CredentialDeadline] = (),
 ) -> Plan:
     """Return the plan: the results of all steps, and each secret's condition."""
     if generations is None:
@@ -57,15 +65,15 @@ def summarise(
         holds=(*decision.holds, *stored_revocation_holds(decision.holds, context.swarm)),
         notices=(
             *decision.notices,
-            *changed_contents(targets).values(),
+            *content_change_notices(targets).values(),
             *flaw_warnings(targets),
             *overdue,
         ),
     )
-    reported = reported_findings(
+    reported = non_rollout_findings(
         targets, context, decision=decision, leases=credentials.decision, aliases=aliases
     )
-    subjects = _subjects(
+    subjects = _status_rows(
         decision,
         targets,
         services,
@@ -80,14 +88,14 @@ def summarise(
     holds = list(decision.holds)
     for subject in subjects:
         findings = findings_of(subject, context)
-        further = tuple(_further_holds(subject, findings))
+        further = tuple(_stored_holds(subject, findings))
         holds += further
         complete = replace(subject, holds=(*subject.holds, *further)) if further else subject
         conditions.append(build_condition(complete, findings, services.rollouts, context))
-    holds += _holds_on_all(context)
+    holds += _holds_on_all_secrets(context)
 
     names = frozenset(secret.name for secret in context.desired.secrets)
-    moving = services.moving or _is_waited_for(wanted, conditions, context)
+    moving = services.moving or _is_work_in_progress(wanted, conditions, context)
     return Plan(
         chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
         holds=tuple(map(with_plain_message, holds)),
@@ -96,53 +104,55 @@ def summarise(
         wake_at=_next_wakeup(decision, ages.values(), context),
         rolling=moving or decision.ending,
         moving=moving,
-        doubtful=_doubtful_names(versions.targets, deadlines),
-        refusals=refusals(names, wanted, context, decision.holds),
+        doubtful=_secrets_to_read_again(versions.targets, deadlines),
+        refusals=refusals_to_store(names, wanted, context, decision.holds),
         verifications=services.verifications,
-        seen=with_first_expiry(seen_in_vault(versions.unlimited, context), deadlines, context),
+        seen=with_expiry_in_outage_message(
+            vault_errors_to_publish(versions.unlimited, context), deadlines, context
+        ),
         rollouts=services.rollouts,
         unconfirmed=_unconfirmed_ids(generations),
     )
 
 
-def _subjects(
+def _status_rows(
     decision: Decision,
-    targets: Iterable[Target],
-    services: Services,
-    credentials: Credentials,
+    targets: Iterable[SecretTarget],
+    services: RolloutDecision,
+    credentials: LeaseDecision,
     context: Context,
     *,
     reported: Iterable[StatusFinding],
-    deadlines: Sequence[Deadline],
-    ages: Mapping[str, Age],
-) -> Iterator[Subject]:
+    deadlines: Sequence[CredentialDeadline],
+    ages: Mapping[str, MaxAgeDeadline],
+) -> Iterator[StatusRow]:
     """Yield the configured secrets, then the former ones, then the names that give no secret."""
     target_by_name = {target.secret.name: target for target in targets}
     unmet: dict[str, Hold] = {}
     for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
-        if hold.secret not in target_by_name and hold.secret not in context.unmapped:
+        if hold.secret not in target_by_name and hold.secret not in context.unconfigured_versions:
             unmet.setdefault(hold.secret, hold)
 
-    without = users_without(decision.holds, context)
+    without = unserved_services(decision.holds, context)
     findings = grouped((finding.secret, finding) for finding in reported)
     holds = grouped((hold.secret, hold) for hold in decision.holds)
     notices = grouped((notice.secret, notice) for notice in decision.notices)
     deadlines_by_name = grouped((deadline.secret, deadline) for deadline in deadlines)
     alarms = {hold.secret: hold for hold in decision.holds if hold.reason == Reason.LEASE_ENDING}
-    outages = dict(services_in_outage(deadlines, alarms, context))
-    for name in (*target_by_name, *sorted(context.unmapped), *unmet):
+    outages = dict(services_at_risk_in_outage(deadlines, alarms, context))
+    for name in (*target_by_name, *sorted(context.unconfigured_versions), *unmet):
         target = target_by_name.get(name)
-        users = () if name in context.unmapped else without.get(name, ())
+        users = () if name in context.unconfigured_versions else without.get(name, ())
         if target:
-            users = users_of(target, services.users[name], users)
+            users = services_of_secret(target, services.users[name], users)
         if context.hand_made:
-            users = with_hand_made_users(users, (*holds.get(name, ()), *notices.get(name, ())))
-        yield Subject(
+            users = with_hand_made_services(users, (*holds.get(name, ()), *notices.get(name, ())))
+        yield StatusRow(
             name=name,
             target=target,
-            unmet=unmet.get(name),
-            users=users,
-            reported=findings.get(name, ()),
+            unresolved_hold=unmet.get(name),
+            services=users,
+            non_rollout_findings=findings.get(name, ()),
             holds=holds.get(name, ()),
             notices=notices.get(name, ()),
             alarm=alarms.get(name),
@@ -153,7 +163,7 @@ def _subjects(
         )
 
 
-def _further_holds(subject: Subject, findings: Findings) -> Iterator[Hold]:
+def _stored_holds(subject: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
     """Yield the holds that are stored in the swarm, and that no step has met in this cycle."""
     if findings.refusal and not subject.lasting_holds():
         yield findings.refusal
@@ -161,15 +171,15 @@ def _further_holds(subject: Subject, findings: Findings) -> Iterator[Hold]:
     shown = findings.shown
     awaits_correction = shown.state == State.DEGRADED or shown.reason == Reason.SET_ASIDE
     if awaits_correction and all(hold.reason != Reason.PAUSED for hold in subject.holds):
-        for finding in findings.of_secret:
+        for finding in findings.secret_findings:
             if finding.rank == Rank.PAUSED:
                 yield Hold(secret=subject.name, reason=finding.reason, message=finding.message)
 
 
-def _holds_on_all(context: Context) -> Iterator[Hold]:
+def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
     """Yield a hold on all secrets if the state config is lost, or evidence cannot be written."""
     if context.has_lost_state:
-        yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_IS_LOST)
+        yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE)
     audit = context.swarm.audit
     if audit and audit.holds:
         yield Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble)
@@ -185,7 +195,9 @@ def _is_only_for_status(notice: Hold, context: Context) -> bool:
     return not context.swarm.service_by_name[notice.service].stack
 
 
-def _next_wakeup(decision: Decision, ages: Iterable[Age], context: Context) -> float | None:
+def _next_wakeup(
+    decision: Decision, ages: Iterable[MaxAgeDeadline], context: Context
+) -> float | None:
     times = [*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values())]
     times += (age.overdue_at for age in ages)
     return min((at for at in times if at > context.now), default=None)
@@ -198,24 +210,26 @@ def _unconfirmed_ids(generations: Generations) -> frozenset[str]:
         version = generation.mirror
         if not (version.leased or version.identity.source.leased):
             continue  # a plain value, from before the secret was leased
-        if generation.stage != Stage.ALIVE or generation.rejected or generation.ready_at:
+        if generation.stage != GenerationStage.ALIVE or generation.rejected or generation.ready_at:
             unconfirmed.add(version.id)
     return frozenset(unconfirmed)
 
 
-def _doubtful_names(targets: Iterable[Target], deadlines: Iterable[Deadline]) -> frozenset[str]:
+def _secrets_to_read_again(
+    targets: Iterable[SecretTarget], deadlines: Iterable[CredentialDeadline]
+) -> frozenset[str]:
     names = {target.secret.name for target in targets if _needs_confirmation(target)}
-    names.update(d.secret for d in deadlines if d.generation.stage == Stage.DOUBTFUL)
+    names.update(d.secret for d in deadlines if d.generation.stage == GenerationStage.DOUBTFUL)
     return frozenset(names)
 
 
-def _needs_confirmation(target: Target) -> bool:
+def _needs_confirmation(target: SecretTarget) -> bool:
     """Return whether a read of Vault needs confirming, so that the next one comes soon."""
     holds = (target.hold, *target.unproven.values())
     return any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds)
 
 
-def _is_waited_for(
+def _is_work_in_progress(
     wanted: Iterable[Chain], conditions: Iterable[Condition], context: Context
 ) -> bool:
     """Return whether work continues by itself: a rollout, or a retry after a transient error."""
@@ -225,10 +239,17 @@ def _is_waited_for(
     return any(s.is_rolling for c in conditions for s in c.services)
 
 
-def _ages(targets: Iterable[Target], context: Context) -> dict[str, Age]:
+def _ages(targets: Iterable[SecretTarget], context: Context) -> dict[str, MaxAgeDeadline]:
     """Return the age of each secret that has a ``max_age``, by name."""
-    ages = ((target.secret.name, age_of(target, context.world, context.now)) for target in targets)
+    ages = (
+        (target.secret.name, max_age_deadline_of(target, context.world, context.now))
+        for target in targets
+    )
     return {name: age for name, age in ages if age}
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+summarise = assemble_plan

@@ -9,20 +9,20 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
 
-def to_be_checked(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]:
+def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]:
     """Yield the valid generations in use whose secret has a ``precheck``."""
     for secret in desired.secrets:
         if secret.precheck is None:
             continue
-        for version in swarm.mirrors_of(desired.instance, secret.name):
-            is_valid = version.leased is not None and not version.leased.over
+        for version in swarm.versions_of(desired.instance, secret.name):
+            is_valid = version.leased is not None and not version.leased.is_retiring_or_invalid
             # The credential of a former source may be of another database.
             if (
                 is_valid
@@ -32,7 +32,7 @@ def to_be_checked(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]
                 yield version
 
 
-def with_unchecked(plan: Plan, causes: Mapping[str, Unchecked]) -> Plan:
+def with_unchecked_reasons(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
     """Return the plan with these causes, by secret name, in its conditions."""
     if not causes:
         return plan
@@ -40,11 +40,11 @@ def with_unchecked(plan: Plan, causes: Mapping[str, Unchecked]) -> Plan:
     return replace(plan, conditions=tuple(conditions))
 
 
-def as_leader_reports(
-    plan: Plan, holder: Holder | None, desired: Desired, swarm: SwarmView, now: float
+def with_leaders_precheck_state(
+    plan: Plan, holder: LeaderLeaseHolder | None, desired: Desired, swarm: SwarmView, now: float
 ) -> Plan:
     """Return a command's plan with the leader's causes. Without a leader, nothing is checked."""
     if holder and holder.leads(now):
-        return with_unchecked(plan, holder.unchecked)
-    names = (version.secret for version in to_be_checked(desired, swarm))
-    return with_unchecked(plan, dict.fromkeys(names, Unchecked.NO_BRIDGE))
+        return with_unchecked_reasons(plan, holder.unchecked)
+    names = (version.secret for version in generations_to_precheck(desired, swarm))
+    return with_unchecked_reasons(plan, dict.fromkeys(names, UncheckedCause.NO_BRIDGE))

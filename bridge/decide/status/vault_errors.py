@@ -12,20 +12,20 @@ from itertools import islice
 
 from bridge.decide.context import Context
 from bridge.decide.inputs.trees import tree_of
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do
-from bridge.model.vault.view import EVERYTHING, Seen, Unusable, steps_of
+from bridge.model.stored.requests import RequestCommand
+from bridge.model.vault.view import ALL_SECRETS, Unusable, VaultErrors, steps_of
 from bridge.model.versions.documents import Unreadable
 
-MOST_SEEN = 200
+MAX_PUBLISHED_ERRORS = 200
 """Most secrets that the leader's heartbeat lists one by one; about 30 kB."""
 
-LONGEST_SEEN = 400
+MAX_PUBLISHED_TEXT_LENGTH = 400
 """Longest name or message in the heartbeat for a requested name that has no secret."""
 
 
-def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:
+def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -> VaultErrors:
     """Return why Vault's current version is not the target, for each secret where it is not.
 
     Requested names that have no secret are included as far as there is room. One entry stands for
@@ -38,16 +38,16 @@ def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:
             continue  # nothing is wrong, or the hold ends by itself
         document = context.vault.paths.get(target.secret.source)
         if isinstance(document, Unreadable) and document.everywhere:
-            return {EVERYTHING: replace(document, retry_after=0.0)}
+            return {ALL_SECRETS: replace(document, retry_after=0.0)}
         # The hold's own message may name the time of the next read, which changes each time.
         message = document.message if isinstance(document, Unreadable) else target.hold.message
         errors[target.secret.name] = Unusable(
             target.hold.reason, message, version=target.vault_version, steps=target.hold.steps
         )
-    if len(errors) > MOST_SEEN:
+    if len(errors) > MAX_PUBLISHED_ERRORS:
         first = next(iter(errors.values()))
         message = f"{first.message}, and {len(errors)} more"
-        return {EVERYTHING: Unusable(first.reason, message, steps=steps_of(first))}
+        return {ALL_SECRETS: Unusable(first.reason, message, steps=steps_of(first))}
 
     # Names that a tree or a service label requests in vain take the room that is left.
     configured = {target.secret.name for target in targets}
@@ -55,11 +55,11 @@ def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:
         if hold.waits or hold.secret in configured:
             continue
         # Paths in Vault and labels of services may be of any length, and the heartbeat may not.
-        if len(hold.secret) <= LONGEST_SEEN and len(errors) < MOST_SEEN:
-            errors[hold.secret] = Unreadable(hold.reason, hold.message[:LONGEST_SEEN])
+        if len(hold.secret) <= MAX_PUBLISHED_TEXT_LENGTH and len(errors) < MAX_PUBLISHED_ERRORS:
+            errors[hold.secret] = Unreadable(hold.reason, hold.message[:MAX_PUBLISHED_TEXT_LENGTH])
 
     # So do the former secrets of trees.
-    for name in islice(_deleted_from_trees(context), MOST_SEEN - len(errors)):
+    for name in islice(_deleted_from_trees(context), MAX_PUBLISHED_ERRORS - len(errors)):
         errors.setdefault(name, Unreadable(Reason.UNMAPPED, "its path is deleted"))
     return errors
 
@@ -67,9 +67,13 @@ def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:
 def _deleted_from_trees(context: Context) -> Iterator[str]:
     """Yield the unmapped names that a command without Vault would take for secrets of a tree."""
     swarm = context.swarm
-    for name, versions in sorted(context.unmapped.items()):
+    for name, versions in sorted(context.unconfigured_versions.items()):
         tree = tree_of(name, versions[0].identity.source, context.desired.trees)
-        if tree is None or swarm.wish_to(Do.FORGET, name):
+        if tree is None or swarm.pending_request(RequestCommand.FORGET, name):
             continue
         if tree.mirror_all or swarm.aliases_of(context.instance, name):
             yield name
+
+
+# Former names, which are released.
+seen_in_vault = vault_errors_to_publish

@@ -16,35 +16,35 @@ from fnmatch import fnmatchcase
 
 from bridge.decide.context import Context
 from bridge.decide.versions.stack_owned import stack_label
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import is_of_another, match_name
+from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_name
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.history import is_from_adoption
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.replaced import Replaced, write_replaced
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.replaced import ReplacedVersion, write_replaced
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import (
     ADOPTED,
-    ALIKE,
     GOOD,
     PREFIX,
     REPLACES,
-    SAME,
+    SAME_BUT_FOR_NEWLINE,
+    SAME_BYTES,
     SHAPE,
     labels_of,
 )
 from bridge.model.versions.names import is_hand_made
-from bridge.model.versions.source import BY_HAND, Identity, made_by_hand
+from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_identity
 
 
-def made_for(
+def find_adoptable_by_name(
     instance: str, name: str, patterns: Iterable[str], swarm: SwarmView
 ) -> tuple[DockerSecret, ...]:
     """Return a secret's hand-made Docker secrets and those that lost labels, newest first.
@@ -71,7 +71,10 @@ def adoptable_for(
     patterns: Iterable[str],
     owners: Mapping[str, str],
 ) -> list[DockerSecret]:
-    """Return what ``made_for`` finds under all names of an entry, unless it is another entry's."""
+    """Return what ``find_adoptable_by_name`` finds under all names of an entry.
+
+    A Docker secret of another entry is left out.
+    """
     names = []
     for docker_secret in swarm.secrets:
         match = match_name(secret, docker_secret.name)
@@ -80,11 +83,11 @@ def adoptable_for(
         # The guard would refuse the whole entry for a leftover, which does no harm.
         if match.is_adoptable or docker_secret.id in swarm.used_ids:
             names.append(docker_secret.name)
-    named = made_for(instance, secret.name, (*patterns, *names), swarm)
-    return [each for each in named if not is_of_another(secret, each.name, owners)]
+    named = find_adoptable_by_name(instance, secret.name, (*patterns, *names), swarm)
+    return [each for each in named if not belongs_to_other_entry(secret, each.name, owners)]
 
 
-def never_adopted(secret: DesiredSecret) -> str:
+def why_not_adoptable(secret: DesiredSecret) -> str:
     """Return why a secret cannot adopt hand-made versions; empty if it can."""
     if secret.leased or secret.content.lease:
         return f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease"
@@ -93,13 +96,13 @@ def never_adopted(secret: DesiredSecret) -> str:
     return ""
 
 
-def in_the_way(instance: str, name: str, adopts: Iterable[str], swarm: SwarmView) -> str:
+def adoption_conflict(instance: str, name: str, adopts: Iterable[str], swarm: SwarmView) -> str:
     """Return an error if a service would have several versions at once; otherwise empty.
 
     Args:
         adopts: Ids of the Docker secrets to adopt.
     """
-    version_ids = {version.id for version in swarm.mirrors_of(instance, name)} | set(adopts)
+    version_ids = {version.id for version in swarm.versions_of(instance, name)} | set(adopts)
     for service in swarm.services:
         held = dict.fromkeys(ref.secret_name for ref in service.references_to(version_ids))
         if len(held) > 1:
@@ -110,22 +113,22 @@ def in_the_way(instance: str, name: str, adopts: Iterable[str], swarm: SwarmView
     return ""
 
 
-def adoption(
-    target: Target, request: OperatorRequest, context: Context
+def plan_adoption(
+    target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str | None:
     """Return the label writes of an adoption, why it is refused, or None while Vault is down.
 
     It is safe to repeat after a crash: only the missing labels are written.
     """
     secret, swarm = target.secret, context.swarm
-    if never_adopted(secret) and secret.aliases:
-        return tuple(_as_aliases(secret, request, context))
-    refused = never_adopted(secret) or in_the_way(
+    if why_not_adoptable(secret) and secret.aliases:
+        return tuple(_adopt_as_aliases(secret, request, context))
+    refused = why_not_adoptable(secret) or adoption_conflict(
         context.instance, secret.name, (adopted.secret_id for adopted in request.adopts), swarm
     )
     if refused:
         return refused
-    document = context.vault.at(secret.source)
+    document = context.vault.result_for(secret.source)
     if isinstance(document, Unreadable):
         return None
     versions = secret.source.versions(document, context.now)
@@ -134,14 +137,14 @@ def adoption(
         docker_secret = swarm.secret_by_id.get(adopted.secret_id)
         if docker_secret is None or not swarm.may_be_adopted(docker_secret.id, context.instance):
             continue
-        equal = next((identity for identity in versions if adopted.is_of(identity)), None)
-        if equal is None and adopted.version != BY_HAND:
+        equal = next((identity for identity in versions if adopted.equals_version(identity)), None)
+        if equal is None and adopted.version != HAND_MADE_VERSION:
             return (
                 f"version {adopted.version} of {secret.source} is gone from Vault since"
                 f" {docker_secret.name} was compared with it: repeat `adopt`"
             )
-        new[docker_secret.id] = equal or made_by_hand(secret.source, docker_secret.created)
-    return tuple(_adoption_notes(target, request, new, context))
+        new[docker_secret.id] = equal or hand_made_identity(secret.source, docker_secret.created)
+    return tuple(_adoption_label_writes(target, request, new, context))
 
 
 def hand_made_aliases(
@@ -154,7 +157,7 @@ def hand_made_aliases(
             yield file, holder
 
 
-def _as_aliases(
+def _adopt_as_aliases(
     secret: DesiredSecret, request: OperatorRequest, context: Context
 ) -> Iterator[Annotate]:
     """Let the first switch replace hand-made Docker secrets that cannot become a version."""
@@ -172,8 +175,11 @@ def _as_aliases(
             )
 
 
-def _adoption_notes(
-    target: Target, request: OperatorRequest, identities: Mapping[str, Identity], context: Context
+def _adoption_label_writes(
+    target: SecretTarget,
+    request: OperatorRequest,
+    identities: Mapping[str, Identity],
+    context: Context,
 ) -> Iterator[Annotate]:
     """Yield one write for each Docker secret that gets labels, the oldest version first.
 
@@ -184,7 +190,7 @@ def _adoption_notes(
     order = {version.id: version.order for version in target.mirrors}
     order |= {secret_id: (*identity.order, 0) for secret_id, identity in identities.items()}
     marks = _quarantine_marks(request, order, swarm)
-    if kept := _kept_versions(request, order, swarm):
+    if kept := _older_versions_still_used(request, order, swarm):
         # The quarantines go with `resume`, but `wait` must still name these values.
         marks[max(order, key=order.__getitem__)][REPLACES] = write_replaced(kept)
     same_as = {adopted.secret_id: adopted.same for adopted in request.adopts if adopted.same}
@@ -192,18 +198,18 @@ def _adoption_notes(
         docker_secret = swarm.secret_by_id[secret_id]
         put = {k: mark for k, mark in marks[secret_id].items() if k not in docker_secret.labels}
         why = "services stay on the older version that they are on"
-        if alike := _alike_label(request, docker_secret):
-            put[ALIKE] = alike
+        if alike := _newline_variant_label(request, docker_secret):
+            put[SAME_BUT_FOR_NEWLINE] = alike
             why = "it differs from an adopted Docker secret only in a trailing newline"
         identity = identities.get(secret_id)
         if identity:
             put |= labels_of(context.instance, secret.name, identity)
             put |= {GOOD: request.at, ADOPTED: request.at}
-            if not identity.by_hand:
+            if not identity.is_hand_made:
                 put[SHAPE] = secret.content.shape
             if secret_id in same_as:
-                put[SAME] = same_as[secret_id]
-            equal = _equal_content(secret, identity, same_as.get(secret_id, ""), swarm)
+                put[SAME_BYTES] = same_as[secret_id]
+            equal = _name_of_equal_content(secret, identity, same_as.get(secret_id, ""), swarm)
             why = f"it was made by hand, and equals {equal}"
         if put:
             yield Annotate(
@@ -217,22 +223,24 @@ def _adoption_notes(
             )
 
 
-def _kept_versions(
+def _older_versions_still_used(
     request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
-) -> list[Replaced]:
+) -> list[ReplacedVersion]:
     """Return the adopted versions that services have instead of the newest one."""
     newest = max(order.values(), default=())
     kept = []
     for adopted in request.adopts:
         secret_id = adopted.secret_id
         if secret_id in swarm.services_by_secret and order.get(secret_id, newest) < newest:
-            kept.append(Replaced(secret_id, swarm.secret_by_id[secret_id].name, adopted.version))
+            kept.append(
+                ReplacedVersion(secret_id, swarm.secret_by_id[secret_id].name, adopted.version)
+            )
     return kept
 
 
-def _alike_label(request: OperatorRequest, docker_secret: DockerSecret) -> str | None:
+def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret) -> str | None:
     """Return the label ``alike`` if it lacks an id. Both sides get it, since either may go."""
-    present = set(filter(None, docker_secret.labels.get(ALIKE, "").split(",")))
+    present = set(filter(None, docker_secret.labels.get(SAME_BUT_FOR_NEWLINE, "").split(",")))
     wanted = set(present)
     for adopted in request.adopts:
         if adopted.alike and docker_secret.id in (adopted.secret_id, adopted.alike):
@@ -240,11 +248,11 @@ def _alike_label(request: OperatorRequest, docker_secret: DockerSecret) -> str |
     return ",".join(sorted(wanted)) if wanted != present else None
 
 
-def _equal_content(
+def _name_of_equal_content(
     secret: DesiredSecret, identity: Identity, same_id: str, swarm: SwarmView
 ) -> str:
     """Name the Vault version or Docker secret that an adopted one equals."""
-    if not identity.by_hand:
+    if not identity.is_hand_made:
         return f"version {identity.version} of {secret.source}"
     other = swarm.secret_by_id.get(same_id)
     if other:
@@ -268,15 +276,15 @@ def _quarantine_marks(
                 why = f"{service.name} still uses the hand-made {kept}"
                 if secret_id == adopted.alike:
                     why += ", which differs only in a trailing newline"
-                mark = Quarantine(By.OPERATOR, request.at, why).write()
-                marks[secret_id][aside_label(service.id)] = mark
+                mark = Quarantine(QuarantineCause.OPERATOR, request.at, why).write()
+                marks[secret_id][quarantine_label_name(service.id)] = mark
     return marks
 
 
-def steps_after_adoption(target: Target, mark: Quarantine) -> Steps:
+def steps_after_adoption(target: SecretTarget, mark: Quarantine) -> Steps:
     """Return the steps for a mark on the newest version; none unless an adoption wrote it."""
     newest = target.mirrors[0]
-    if newest.withdrawn or not is_from_adoption(mark, target.mirrors):
+    if newest.is_quarantined_for_all or not is_from_adoption(mark, target.mirrors):
         return ()
     return (
         Step(
@@ -288,6 +296,14 @@ def steps_after_adoption(target: Target, mark: Quarantine) -> Steps:
     )
 
 
-def released(labels: Iterable[str]) -> frozenset[str]:
+def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
     """Return the labels to drop when a Docker secret is handed back to its owner."""
     return frozenset(label for label in labels if label.startswith(PREFIX))
+
+
+# Former names, which are released.
+made_for = find_adoptable_by_name
+never_adopted = why_not_adoptable
+in_the_way = adoption_conflict
+adoption = plan_adoption
+released = bridge_label_names

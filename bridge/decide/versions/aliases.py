@@ -6,11 +6,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.withheld import Purpose, is_usable
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.stored.alias import Alias
-from bridge.model.stored.marks import FAILURES
-from bridge.model.stored.same_content import same_bytes
+from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.same_content import same_bytes_ids
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -18,7 +18,7 @@ from bridge.model.versions.documents import Unreadable
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Aliases:
+class AliasState:
     """The configured aliases of one secret, one for each file. They all hold one version.
 
     Attributes:
@@ -41,9 +41,9 @@ class Aliases:
     lacking: str | None = None
 
 
-def aliases_of(
-    target: Target, context: Context, partly_proved: SecretVersion | None = None
-) -> Aliases:
+def alias_state_of(
+    target: SecretTarget, context: Context, partly_proved: SecretVersion | None = None
+) -> AliasState:
     """Return the state of a secret's aliases.
 
     Args:
@@ -56,46 +56,46 @@ def aliases_of(
         pair for pair in configured if pair[1].lower() not in swarm.secret_by_lower_name
     )
     held = min(_versions_in(present, swarm), key=by_order, default=None)
-    urgent = bool(missing) or (held is not None and _is_harmful(held, target))
-    due = _due_version(target, held, partly_proved, context, urgent=urgent)
-    returned_to = _returned_to(target, swarm)
-    if returned_to and _is_better(returned_to, due):
+    urgent = bool(missing) or (held is not None and _is_unsafe_to_deploy(held, target))
+    due = _wanted_version(target, held, partly_proved, context, urgent=urgent)
+    returned_to = _version_after_failed_rollback(target, swarm)
+    if returned_to and _prefers_returned_version(returned_to, due):
         # The next deploy would bring back the value on which a service has just failed.
         due = returned_to
         urgent = True
-    aliases = Aliases(present=present, missing=missing, held=held, urgent=urgent, due=due)
+    aliases = AliasState(present=present, missing=missing, held=held, urgent=urgent, due=due)
     return _with_changes(aliases, due, target, context) if due else aliases
 
 
-def _is_better(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
+def _prefers_returned_version(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
     if due is None:
         return True
-    if due.may_be_followed and not due.quarantined and not returned_to.may_be_followed:
+    if due.is_rollout_complete and not due.quarantined and not returned_to.is_rollout_complete:
         return False  # no deploy gets an unproven version in place of one that has not failed
     return due.order < returned_to.order
 
 
-def _returned_to(target: Target, swarm: SwarmView) -> SecretVersion | None:
+def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> SecretVersion | None:
     """Return the version that services go back to, having failed on an operator's target."""
-    chosen = target.chosen
+    chosen = target.operator_rollback_target
     if chosen is None:
         return None
     versions = []
-    for service_id in chosen.quarantines(*FAILURES).keys() & swarm.service_by_id.keys():
+    for service_id in chosen.quarantines(*FAILURE_CAUSES).keys() & swarm.service_by_id.keys():
         # Swarm's own rollback also returns to a version that came with a deploy.
         in_spec = swarm.service_by_id[service_id].secret_ids
         present = next(
-            (v for v in target.rolled_back if v.may_be_followed and v.id in in_spec), None
+            (v for v in target.rolled_back if v.is_rollout_complete and v.id in in_spec), None
         )
-        version = target.before_rollback(service_id) or present
+        version = target.version_before_rollback(service_id) or present
         if version and not target.why_withheld(version):
             versions.append(version)
     return min(versions, key=by_order, default=None)
 
 
 def _with_changes(
-    aliases: Aliases, due: SecretVersion, target: Target, context: Context
-) -> Aliases:
+    aliases: AliasState, due: SecretVersion, target: SecretTarget, context: Context
+) -> AliasState:
     outdated, unchanged = [], []
     for alias in aliases.present:
         if alias.version_id == due.id:
@@ -104,38 +104,42 @@ def _with_changes(
             outdated.append(alias)
         elif not alias.is_a_version:
             unchanged.append(alias)
-    lacking = why_lacking(due, target, context) if aliases.missing or outdated else None
+    lacking = why_value_unavailable(due, target, context) if aliases.missing or outdated else None
     return replace(aliases, outdated=tuple(outdated), unchanged=tuple(unchanged), lacking=lacking)
 
 
 def _versions_in(aliases: Sequence[Alias], swarm: SwarmView) -> list[SecretVersion]:
-    versions = (swarm.mirror_by_id.get(alias.version_id or "") for alias in aliases)
+    versions = (swarm.version_by_id.get(alias.version_id or "") for alias in aliases)
     return [version for version in versions if version]
 
 
-def _is_harmful(version: SecretVersion, target: Target) -> bool:
-    if version.id in target.ended or (version.leased and version.leased.over):
+def _is_unsafe_to_deploy(version: SecretVersion, target: SecretTarget) -> bool:
+    if version.id in target.ended or (version.leased and version.leased.is_retiring_or_invalid):
         return True
     if version.outlived:
         return False  # services stay on it too, until a later version is good
     # The first version fills an alias before any service has tried it.
-    return version.withdrawn or (version.quarantined and not version.may_be_followed)
+    return version.is_quarantined_for_all or (
+        version.quarantined and not version.is_rollout_complete
+    )
 
 
-def _due_version(
-    target: Target,
+def _wanted_version(
+    target: SecretTarget,
     held: SecretVersion | None,
     partly_proved: SecretVersion | None,
     context: Context,
     *,
     urgent: bool,
 ) -> SecretVersion | None:
-    readable = _readable_again(target, context)
+    readable = _removed_but_readable_in_vault(target, context)
     usable = _usable_versions(target, context.swarm, urgent=urgent, readable=readable)
-    proven = next((version for version in usable if version.may_be_followed), None)
+    proven = next((version for version in usable if version.is_rollout_complete), None)
     # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
-    is_redeployed = proven is not None and _lacks_a_service(target, context.swarm)
-    awaits_deploy = partly_proved in usable or _nobody_can_try(target, context.swarm)
+    is_redeployed = proven is not None and _is_listed_service_missing(target, context.swarm)
+    awaits_deploy = partly_proved in usable or _has_only_jobs_or_zero_replicas(
+        target, context.swarm
+    )
     if usable and awaits_deploy and not is_redeployed:
         proven = usable[0]  # only a deploy starts the tasks that can prove it, and from the alias
     if urgent:
@@ -148,7 +152,10 @@ def _due_version(
 
 
 def _best_available(
-    proven: SecretVersion | None, usable: Sequence[SecretVersion], target: Target, context: Context
+    proven: SecretVersion | None,
+    usable: Sequence[SecretVersion],
+    target: SecretTarget,
+    context: Context,
 ) -> SecretVersion | None:
     """Return the best version at hand: an unproven one beats no secret, or an ended credential."""
     if proven is None:
@@ -157,42 +164,44 @@ def _best_available(
         choices = [proven, *(version for version in usable if proven.order < version.order)]
     else:
         choices = [proven]
-    available = [version for version in choices if not why_lacking(version, target, context)]
+    available = [
+        version for version in choices if not why_value_unavailable(version, target, context)
+    ]
     return next(iter(available or choices), None)
 
 
-def _readable_again(target: Target, context: Context) -> set[str]:
+def _removed_but_readable_in_vault(target: SecretTarget, context: Context) -> set[str]:
     """Return the ids of the removed versions whose bytes an alias can get from Vault.
 
     Vault's current version is left out, since it is mirrored again, unless it is quarantined.
     """
     gone = (v for v in target.mirrors if v.is_gone and not v.leased)
     former = (v for v in gone if v.identity != target.current or v.quarantined)
-    return {version.id for version in former if not why_lacking(version, target, context)}
+    return {version.id for version in former if not why_value_unavailable(version, target, context)}
 
 
 def _usable_versions(
-    target: Target, swarm: SwarmView, *, urgent: bool, readable: Collection[str] = ()
+    target: SecretTarget, swarm: SwarmView, *, urgent: bool, readable: Collection[str] = ()
 ) -> list[SecretVersion]:
     """Return the versions that an alias may be switched to, newest first."""
     usable = []
     for version in target.mirrors:
-        facts = replace(target.facts_of(version), is_read_again=version.id in readable)
-        if not is_usable(version, Purpose.ROLLOUT, facts):
+        facts = replace(target.facts_of(version), is_read_from_vault=version.id in readable)
+        if not is_usable(version, HandoutPurpose.ROLLOUT, facts):
             continue
         if _is_kept_from_deploys(version, target, swarm) and not (
-            urgent and version.may_be_followed
+            urgent and version.is_rollout_complete
         ):
             continue
         usable.append(version)
     return usable
 
 
-def _is_kept_from_deploys(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
+def _is_kept_from_deploys(version: SecretVersion, target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether the alias would bring a version to a service that must not have it."""
     for service_id in version.quarantined_for:
         service = swarm.service_by_id.get(service_id)
-        if service is None or version.id not in target.adoption_marks_for(service_id):
+        if service is None or version.id not in target.ids_quarantined_by_adoption(service_id):
             return True
         # An adoption only spares the service a restart, which a switch costs if it has the alias.
         aliases = swarm.aliases_of(version.instance, version.secret)
@@ -201,29 +210,37 @@ def _is_kept_from_deploys(version: SecretVersion, target: Target, swarm: SwarmVi
     return False
 
 
-def _lacks_a_service(target: Target, swarm: SwarmView) -> bool:
+def _is_listed_service_missing(target: SecretTarget, swarm: SwarmView) -> bool:
     return any(mapping.service not in swarm.service_by_name for mapping in target.secret.services)
 
 
-def _nobody_can_try(target: Target, swarm: SwarmView) -> bool:
+def _has_only_jobs_or_zero_replicas(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether no rollout can prove a version: it starts no task of a job, or at 0."""
     listed = (swarm.service_by_name.get(mapping.service) for mapping in target.secret.services)
-    users = (s for version in target.own for s in swarm.services_by_secret.get(version.id, ()))
+    users = (
+        s for version in target.all_versions for s in swarm.services_by_secret.get(version.id, ())
+    )
     services = filter(None, (*listed, *users))
     return not any(service.desired_tasks and not service.is_job for service in services)
 
 
-def _has_bytes_of(alias: Alias, version: SecretVersion, target: Target) -> bool:
-    held = next((candidate for candidate in target.own if candidate.id == alias.version_id), None)
+def _has_bytes_of(alias: Alias, version: SecretVersion, target: SecretTarget) -> bool:
+    held = next(
+        (candidate for candidate in target.all_versions if candidate.id == alias.version_id), None
+    )
     if held is None or alias.file not in held.files or alias.file not in version.files:
         return False
     older, newer = sorted((held, version), key=by_order)
     if older.files[alias.file].id in newer.unchanged:
         return True
-    return older.id in same_bytes(newer, [v for v in target.own if v.order < newer.order])
+    return older.id in same_bytes_ids(
+        newer, [v for v in target.all_versions if v.order < newer.order]
+    )
 
 
-def why_lacking(version: SecretVersion, target: Target, context: Context) -> str | None:
+def why_value_unavailable(
+    version: SecretVersion, target: SecretTarget, context: Context
+) -> str | None:
     """Return why a version's bytes are unavailable: Docker never gives a value back."""
     secret, name = target.secret, version.docker_name
     created = version.as_created  # an alias can have a file whose own Docker secret was removed
@@ -236,7 +253,7 @@ def why_lacking(version: SecretVersion, target: Target, context: Context) -> str
         return f"the value of {name} cannot be read back from Vault or Docker"
     if created.shape not in ("", secret.content.shape):
         return f"{name} was made in another format than the configuration has now"
-    document = context.vault.at(secret.source)
+    document = context.vault.result_for(secret.source)
     if secret.leased or isinstance(document, Unreadable) or context.vault.inferred:
         return None
     if version.identity not in secret.source.versions(document, context.now):
@@ -244,29 +261,29 @@ def why_lacking(version: SecretVersion, target: Target, context: Context) -> str
     return None
 
 
-def services_naming(aliases: Sequence[Alias], swarm: SwarmView) -> list[Service]:
+def services_using_aliases(aliases: Sequence[Alias], swarm: SwarmView) -> list[Service]:
     """Return the services whose spec names any of the aliases."""
     users = (service for alias in aliases for service in swarm.services_by_alias.get(alias.id, ()))
     return list({service.id: service for service in users}.values())
 
 
-def restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service]:
+def services_restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service]:
     """Return the services that a deploy moves back to an alias, if their stack's file names it.
 
     The swarm does not keep that file, so a stack that is deployed with ``render`` counts too.
     """
     services = {}
-    for version in swarm.mirrors_of(alias.instance, alias.secret):
+    for version in swarm.versions_of(alias.instance, alias.secret):
         for service in swarm.services_by_secret.get(version.id, ()):
             has_file = any(ref.file == alias.file for ref in service.references_to([version.id]))
             # A deploy gives a finished job its count back.
-            will_run = service.desired_tasks or service.exits or service.may_complete
+            will_run = service.desired_tasks or service.runs_to_completion or service.may_complete
             if service.stack and has_file and will_run and alias.id not in service.docker_ids:
                 services[service.name] = service
     return [services[name] for name in sorted(services)]
 
 
-def adopted_value_runs(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
     """Return whether a task may still have an adopted secret that a switch has removed.
 
     No version stands for that value, so such a task shows only by a Docker secret that is gone.
@@ -282,7 +299,7 @@ def adopted_value_runs(versions: Sequence[SecretVersion], swarm: SwarmView) -> b
     return False
 
 
-def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool:
+def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether only a new generation can give the aliases a value."""
     if aliases.due is None or aliases.lacking is None:
         return False
@@ -291,9 +308,19 @@ def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool
     if aliases.urgent:
         # If it took the newest for lack of a value, and that failed, the retry budget decides.
         return not (has_failed and newest == aliases.held and not aliases.missing)
-    if any(service.stays_held for service in services_naming(aliases.outdated, swarm)):
+    if any(
+        service.is_job_never_updated for service in services_using_aliases(aliases.outdated, swarm)
+    ):
         return False  # a job holds the switch, and each restart would lose the value again (I5)
     if has_failed:
         return False  # a service has failed on it, so the retry budget decides on the next (I11)
     # A newer one that is on trial may yet bring its value along.
     return [aliases.due] == _usable_versions(target, swarm, urgent=False)[:1]
+
+
+# Former names, which are released.
+Aliases = AliasState
+aliases_of = alias_state_of
+why_lacking = why_value_unavailable
+services_naming = services_using_aliases
+needs_generation = needs_new_credential

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.decide.versions.withheld import effective_deletion
-from bridge.model.stored.requests import NEXT_GENERATION, Approval, Do
+from bridge.model.stored.requests import NEXT_GENERATION, Approval, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 
 
 def approval_for(
@@ -21,25 +21,27 @@ def approval_for(
         terms: The operator's approval, without a version yet.
         versions: The mirrored versions of one secret, newest first.
     """
-    newest = next((version for version in versions if not version.withdrawn), None)
-    if newest is None or swarm.wish_to(Do.ROLLBACK, newest.secret):
+    newest = next((version for version in versions if not version.is_quarantined_for_all), None)
+    if newest is None or swarm.pending_request(RequestCommand.ROLLBACK, newest.secret):
         return None
-    rotation = swarm.wish_to(Do.ROTATE, newest.secret)
+    rotation = swarm.pending_request(RequestCommand.ROTATE, newest.secret)
     if terms.outside_windows and rotation and versions[0].identity.version <= (rotation.to or 0):
-        return for_next_generation(terms, versions)
-    if effective_deletion(newest, newest.deletion) or _has_no_use(terms, newest, versions, swarm):
+        return approval_of_next_generation(terms, versions)
+    if effective_deletion(newest, newest.deletion) or _is_approval_unneeded(
+        terms, newest, versions, swarm
+    ):
         return None
-    if newest.begun and not (terms.all_waves or terms.outside_windows):
+    if newest.has_any_rollout and not (terms.all_waves or terms.outside_windows):
         return None  # ``limits`` stop no rollout half-way
     return replace(terms, version=newest.identity.version, created=newest.identity.created)
 
 
-def for_next_generation(terms: Approval, versions: Sequence[SecretVersion]) -> Approval:
+def approval_of_next_generation(terms: Approval, versions: Sequence[SecretVersion]) -> Approval:
     """Return the approval of a generation that was requested, and which a closed window holds."""
     return replace(terms, version=versions[0].identity.version + 1, created=NEXT_GENERATION)
 
 
-def with_earlier(approval: Approval, earlier: Approval | None) -> Approval:
+def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) -> Approval:
     """Keep what an earlier approval of the same version allowed."""
     if earlier is None or earlier.version != approval.version:
         return approval
@@ -53,7 +55,7 @@ def with_earlier(approval: Approval, earlier: Approval | None) -> Approval:
     )
 
 
-def passes_windows(version: SecretVersion | None, swarm: SwarmView) -> bool:
+def is_approved_outside_windows(version: SecretVersion | None, swarm: SwarmView) -> bool:
     """Return whether an operator lets a version reach services and aliases at any time."""
     if version is None:
         return False
@@ -61,53 +63,59 @@ def passes_windows(version: SecretVersion | None, swarm: SwarmView) -> bool:
     return approval is not None and approval.outside_windows and approval.covers(version.identity)
 
 
-def successor_passes_windows(generation: SecretVersion, swarm: SwarmView) -> bool:
+def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether an operator lets a secret's next generation be issued at any time."""
     approval = swarm.approvals.get(generation.secret)
     if approval is None or approval.created != NEXT_GENERATION:
         return False
-    versions = swarm.mirrors_of(generation.instance, generation.secret)
-    return is_ahead(approval.version, approval.created, versions)
+    versions = swarm.versions_of(generation.instance, generation.secret)
+    return is_newer_than_mirrored(approval.version, approval.created, versions)
 
 
-def is_spent(approval: Approval, versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+def is_approval_spent(
+    approval: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> bool:
     """Return whether an approval's version needs it no more, or is no longer the newest."""
-    newest = next((version for version in versions if not version.withdrawn), None)
+    newest = next((version for version in versions if not version.is_quarantined_for_all), None)
     if newest is None:
         return False
-    if is_ahead(approval.version, approval.created, versions):
-        return _is_called_off(approval, newest.secret, swarm)
-    return not approval.covers(newest.identity) or _has_no_use(approval, newest, versions, swarm)
+    if is_newer_than_mirrored(approval.version, approval.created, versions):
+        return _is_cancelled_by_rollback(approval, newest.secret, swarm)
+    return not approval.covers(newest.identity) or _is_approval_unneeded(
+        approval, newest, versions, swarm
+    )
 
 
-def _is_called_off(approval: Approval, name: str, swarm: SwarmView) -> bool:
+def _is_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -> bool:
     """Return whether a rollback followed the approval of a generation that was yet to be issued.
 
     It cancels ``rotate``, so the next generation may be one that nobody has asked for.
     """
-    rollback = swarm.wish_to(Do.ROLLBACK, name)
+    rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     if rollback is None or approval.created != NEXT_GENERATION:
         return False
-    return moment(rollback.at) >= moment(approval.at)
+    return parse_seconds(rollback.at) >= parse_seconds(approval.at)
 
 
-def is_ahead(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
+def is_newer_than_mirrored(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
     """Return whether a version, named as in an ``Approval``, is later than all mirrored ones."""
     if created == NEXT_GENERATION:
         return all(version.identity.version < number for version in versions)
-    return all(moment(version.identity.created) < moment(created) for version in versions)
+    return all(
+        parse_seconds(version.identity.created) < parse_seconds(created) for version in versions
+    )
 
 
-def _has_no_use(
+def _is_approval_unneeded(
     approval: Approval, version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    if not version.may_be_followed:
+    if not version.is_rollout_complete:
         return False
     # Limits and waves let a good version pass. Windows still hold it, and its aliases.
-    return not (approval.outside_windows and _is_awaited(version, versions, swarm))
+    return not (approval.outside_windows and _has_outdated_consumer(version, versions, swarm))
 
 
-def _is_awaited(
+def _has_outdated_consumer(
     version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     """Return whether an alias, or a service that can be rolled, has another version."""
@@ -116,4 +124,12 @@ def _is_awaited(
         return True
     others = (other for other in versions if other.id != version.id)
     users = (service for other in others for service in swarm.services_by_secret.get(other.id, ()))
-    return any(not service.reruns for service in users)
+    return any(not service.update_would_rerun for service in users)
+
+
+# Former names, which are released.
+for_next_generation = approval_of_next_generation
+with_earlier = merge_with_earlier_approval
+passes_windows = is_approved_outside_windows
+successor_passes_windows = may_issue_outside_windows
+is_spent = is_approval_spent

@@ -1,9 +1,10 @@
 """Choose the version that each secret should have.
 
 1. ``target`` compares Vault's versions with the mirrored ones.
-2. ``with_second_look`` waits for a second read before it reports something as missing.
+2. ``with_missing_confirmed`` waits for a second read before it reports something as missing.
 3. ``credentials`` adds the usable generations of leased credentials, and those to issue.
-4. ``with_unread`` holds a secret whose newest version may be an unreadable Docker secret.
+4. ``with_unparsed_secret_hold`` holds a secret whose newest version may be an unreadable Docker
+   secret.
 """
 
 from __future__ import annotations
@@ -11,19 +12,23 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from bridge.decide.context import Context, backoff_of, trying_again
-from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.versions.content_age import MOST_READS, date_notes, with_earlier_content
-from bridge.decide.versions.prune import stray_removals
-from bridge.decide.versions.target import Target, find_target
+from bridge.decide.context import Context, backoff_hold, backoff_of
+from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.versions.content_age import (
+    MAX_EARLIER_READS,
+    content_date_label_writes,
+    with_earlier_content,
+)
+from bridge.decide.versions.prune import orphaned_file_removals
+from bridge.decide.versions.target import SecretTarget, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.memory import Memory, SecondLook
-from bridge.model.reasons import GONE_FROM_VAULT, VAULT_AWAY, Family, Reason
+from bridge.model.cycle.memory import Memory, PendingConfirmation
+from bridge.model.reasons import GONE_FROM_VAULT, VAULT_UNAVAILABLE, Reason, ReasonFamily
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.same_content import with_other_content
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import FILE
@@ -31,7 +36,7 @@ from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Versions:
+class VersionDecision:
     """The version that each secret should have.
 
     Attributes:
@@ -42,51 +47,57 @@ class Versions:
         decision: The versions to create now, and the holds of the others.
     """
 
-    targets: tuple[Target, ...]
-    unlimited: tuple[Target, ...]
+    targets: tuple[SecretTarget, ...]
+    unlimited: tuple[SecretTarget, ...]
     frozen: bool
     decision: Decision
 
 
-def find_targets(context: Context) -> tuple[list[Target], bool]:
+def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
     """Return each secret's target by Vault's state, and whether many are missing at once."""
     targets = [
         find_target(secret, context.instance, context.world, context.memory, context.now)
         for secret in context.desired.secrets
     ]
-    frozen = many_missing(targets) is not None
-    return [with_second_look(target, context.memory, context.vault) for target in targets], frozen
+    frozen = many_missing_hold(targets) is not None
+    return [
+        with_missing_confirmed(target, context.memory, context.vault) for target in targets
+    ], frozen
 
 
-def choose_versions(targets: Iterable[Target], context: Context, *, frozen: bool) -> Versions:
+def choose_versions(
+    targets: Iterable[SecretTarget], context: Context, *, frozen: bool
+) -> VersionDecision:
     """Return each secret's version, and the actions that create the new ones.
 
     Args:
         targets: The targets, including the decisions about leased credentials.
         frozen: Whether many secrets are missing in Vault at once.
     """
-    unlimited = tuple(_with_comparisons(_as_configured(t, context), context) for t in targets)
+    unlimited = tuple(
+        _with_versions_to_compare(_with_configured_options(t, context), context) for t in targets
+    )
     if context.swarm.unread:
-        unlimited = tuple(with_unread(target, context.swarm) for target in unlimited)
+        unlimited = tuple(with_unparsed_secret_hold(target, context.swarm) for target in unlimited)
     chosen = tuple(_with_backoff(target, context) for target in unlimited)
-    missing = many_missing(chosen)
+    missing = many_missing_hold(chosen)
     holds = [target.hold for target in chosen if target.hold]
     held = {target.secret.name for target in chosen if target.hold and not target.create}
     strays = (
-        r for r in stray_removals(context.instance, context.swarm) if r.secret not in held
+        r for r in orphaned_file_removals(context.instance, context.swarm) if r.secret not in held
     )  # I9
     decision = Decision(
         chains=(
-            *one_by_one(*strays, *date_notes(chosen, context.world)),
-            *_creations(chosen, context),
+            *independent_chains(*strays, *content_date_label_writes(chosen, context.world)),
+            *_creation_chains(chosen, context),
         ),
-        holds=(*([missing] if missing else []), *holds, *not_understood(context.swarm)),
+        holds=(*([missing] if missing else []), *holds, *unparsed_object_holds(context.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
     )
-    return Versions(targets=chosen, unlimited=unlimited, frozen=frozen, decision=decision)
+    return VersionDecision(targets=chosen, unlimited=unlimited, frozen=frozen, decision=decision)
 
 
-def _as_configured(target: Target, context: Context) -> Target:
+def _with_configured_options(target: SecretTarget, context: Context) -> SecretTarget:
     """Issue nothing that cannot fill its files, and name the versions that services may keep.
 
     Services keep only a version of the same shape: whoever changes the shape expects a rollout.
@@ -102,12 +113,12 @@ def _as_configured(target: Target, context: Context) -> Target:
         keepable = [version for version in needed if version.shape == secret.content.shape]
         ids = tuple(version.id for version in keepable)
         return replace(
-            target, create=replace(create, keepable=ids, kept=_stand_in_files(keepable, swarm))
+            target, create=replace(create, keepable=ids, kept=_substitute_files(keepable, swarm))
         )
     return target
 
 
-def _stand_in_files(
+def _substitute_files(
     versions: Iterable[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[str, StoredFile], ...]:
     """Return the Docker secrets that stand in for versions, whose own may be partly removed."""
@@ -118,58 +129,58 @@ def _stand_in_files(
     return tuple((s.labels.get(FILE, ""), StoredFile(s.id, s.name)) for s in secrets)
 
 
-def _with_comparisons(target: Target, context: Context) -> Target:
-    return _with_preceding(with_earlier_content(target, context), context)
+def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretTarget:
+    return _with_preceding_versions(with_earlier_content(target, context), context)
 
 
-def _with_preceding(target: Target, context: Context) -> Target:
+def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTarget:
     """Name the versions to compare a new one with, to find the rotation that it belongs to."""
-    create, document = target.create, context.vault.at(target.secret.source)
+    create, document = target.create, context.vault.result_for(target.secret.source)
     if not isinstance(create, CreateSecret) or isinstance(document, Unreadable):
         return target
-    if not target.own or target.own[0].identity == create.identity:
+    if not target.all_versions or target.all_versions[0].identity == create.identity:
         return target
-    preceding = target.own[0]
+    preceding = target.all_versions[0]
     readable = {
         identity.version: identity
         for identity in target.secret.source.versions(document, context.now)
     }
     unmirrored: list[Identity] = []
     for number in range(create.identity.version - 1, preceding.identity.version, -1):
-        if number not in readable or len(unmirrored) == MOST_READS:
+        if number not in readable or len(unmirrored) == MAX_EARLIER_READS:
             break
         unmirrored.append(readable[number])
     create = replace(
         create,
         preceding=preceding,
         unmirrored=tuple(unmirrored),
-        is_rotation_open=_is_rotation_open(target, context),
-        outgoing=_outgoing(target, context.swarm),
+        is_rotation_open=_is_rotation_unconfirmed(target, context),
+        outgoing=_versions_being_replaced(target, context.swarm),
     )
     return replace(target, create=create)
 
 
-def _outgoing(target: Target, swarm: SwarmView) -> tuple[SecretVersion, ...]:
+def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[SecretVersion, ...]:
     """Return the versions that are in use, or were left without a finished rotation."""
-    left_ids = _left_ids(target)
+    left_ids = _ids_not_yet_released(target)
     # One that has worked nowhere may be the new credential with a typing error beside it.
-    proven = (version for version in target.own if version.has_served_anywhere)
+    proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
     return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
 
 
-def _left_ids(target: Target) -> set[str]:
+def _ids_not_yet_released(target: SecretTarget) -> set[str]:
     """Return the ids of the versions that services had, and that no rotation has freed yet."""
-    last_good = next((version for version in target.mirrors if version.has_served), None)
-    had_ids = {entry.id for version in target.own for entry in version.replaces}
+    last_good = next((version for version in target.mirrors if version.counts_as_working), None)
+    had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
     left_ids = set()
     for version in target.mirrors:
-        is_retired = version.leased.over if version.leased else version.unused
+        is_retired = version.leased.is_retiring_or_invalid if version.leased else version.unused
         if (version.id in had_ids or version is last_good) and not is_retired:
             left_ids.add(version.id)
-    return left_ids | _left_since_adoption(last_good, target) if last_good else left_ids
+    return left_ids | _ids_replaced_since_adoption(last_good, target) if last_good else left_ids
 
 
-def _left_since_adoption(last_good: SecretVersion, target: Target) -> set[str]:
+def _ids_replaced_since_adoption(last_good: SecretVersion, target: SecretTarget) -> set[str]:
     """Return the ids of the adopted versions that a deploy or `resume` may have replaced."""
     if last_good.since and last_good.since.rotated:
         return set()  # that rotation has named them
@@ -177,10 +188,10 @@ def _left_since_adoption(last_good: SecretVersion, target: Target) -> set[str]:
     return adopted_ids.intersection(entry.id for entry in last_good.replaces)
 
 
-def _is_rotation_open(target: Target, context: Context) -> bool:
+def _is_rotation_unconfirmed(target: SecretTarget, context: Context) -> bool:
     """Return whether the rotation to the newest mirrored version is known to be unconfirmed."""
-    newest, *older = target.own
-    if not newest.has_served:
+    newest, *older = target.all_versions
+    if not newest.counts_as_working:
         return True
     # Another secret of the path may be held on the former version, as after a `put` that dropped
     # its field. The write that corrects this completes the rotation.
@@ -192,39 +203,39 @@ def _is_rotation_open(target: Target, context: Context) -> bool:
     return False
 
 
-def _with_backoff(target: Target, context: Context) -> Target:
+def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
     """Return the target with its creation held if an earlier try has just failed."""
     backoff = backoff_of(target.create, context) if target.create else None
     if backoff is None:
         return target
-    return replace(target, create=None, hold=trying_again(target.secret.name, "", backoff))
+    return replace(target, create=None, hold=backoff_hold(target.secret.name, "", backoff))
 
 
-def _creations(targets: Iterable[Target], context: Context) -> tuple[Chain, ...]:
+def _creation_chains(targets: Iterable[SecretTarget], context: Context) -> tuple[Chain, ...]:
     """Return the chains that create versions.
 
     The state config is created in one chain with the very first versions. Once versions exist, it
     is never recreated automatically: that would forget the pauses.
     """
     creates = [target.create for target in targets if target.create]
-    first = not context.swarm.has_state and not any(context.mirrors)
+    first = not context.swarm.has_state and not any(context.own_versions)
     if not (first and creates):
-        return one_by_one(*creates)
+        return independent_chains(*creates)
     return ((NoteState("", {}, {}, Reason.NEW_VERSION, "it is new"), *creates),)
 
 
 # --- missing in Vault -----------------------------------------------------------------------------
 
 
-MANY = 3
+MANY_MISSING_THRESHOLD = 3
 """If this many secrets are missing, and at least half of all, Vault as a whole is at fault."""
 
 
-def many_missing(targets: Iterable[Target]) -> Hold | None:
+def many_missing_hold(targets: Iterable[SecretTarget]) -> Hold | None:
     """Return a hold if many mirrored secrets are missing at once: a restore, or a new policy."""
     mirrored = [target for target in targets if target.mirrors]
     gone = [target for target in mirrored if target.hold and target.hold.reason in GONE_FROM_VAULT]
-    if len(gone) < MANY or len(gone) * 2 < len(mirrored):
+    if len(gone) < MANY_MISSING_THRESHOLD or len(gone) * 2 < len(mirrored):
         return None
     message = (
         f"{len(gone)} of {len(mirrored)} secrets that were mirrored are gone in Vault or forbidden"
@@ -233,28 +244,38 @@ def many_missing(targets: Iterable[Target]) -> Hold | None:
     return Hold(secret="", reason=Reason.MANY_MISSING, message=message)
 
 
-def second_look_of(target: Target, memory: Memory, vault: VaultView) -> SecondLook | None:
+def pending_confirmation_of(
+    target: SecretTarget, memory: Memory, vault: VaultView
+) -> PendingConfirmation | None:
     """Return the first miss of a mirrored secret in Vault; None if it is not missing."""
     earlier = memory.second_looks.get(target.secret.name)
-    if target.hold and target.hold.reason in VAULT_AWAY:
+    if target.hold and target.hold.reason in VAULT_UNAVAILABLE:
         return earlier  # an outage does not bring the path back
-    if target.hold is None or target.hold.reason.family != Family.MISSING or not target.mirrors:
+    if (
+        target.hold is None
+        or target.hold.reason.family != ReasonFamily.MISSING
+        or not target.mirrors
+    ):
         return None
     same = earlier and earlier.reason == target.hold.reason
-    return earlier if same else SecondLook(target.hold.reason, vault.asked_at(target.secret.source))
+    return (
+        earlier
+        if same
+        else PendingConfirmation(target.hold.reason, vault.queried_at(target.secret.source))
+    )
 
 
-def with_second_look(target: Target, memory: Memory, vault: VaultView) -> Target:
+def with_missing_confirmed(target: SecretTarget, memory: Memory, vault: VaultView) -> SecretTarget:
     """Return the target; a mirrored secret is reported missing only after a second read.
 
     A restore in progress, or a standby that lags, can hide a path for a moment.
     """
-    confirmation = second_look_of(target, memory, vault)
+    confirmation = pending_confirmation_of(target, memory, vault)
     if confirmation is None or target.hold is None or vault.inferred:
         return target
-    if target.hold.reason in VAULT_AWAY:
+    if target.hold.reason in VAULT_UNAVAILABLE:
         return target
-    if confirmation.as_of < vault.asked_at(target.secret.source):
+    if confirmation.as_of < vault.queried_at(target.secret.source):
         return target
     message = f"{target.hold.message}; the bridge looks once more to be sure"
     hold = Hold(secret=target.secret.name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
@@ -264,10 +285,10 @@ def with_second_look(target: Target, memory: Memory, vault: VaultView) -> Target
 # --- unreadable objects in the swarm --------------------------------------------------------------
 
 
-_MOST_SHOWN = 3
+_MAX_OBJECTS_IN_MESSAGE = 3
 
 
-def not_understood(swarm: SwarmView) -> list[Hold]:
+def unparsed_object_holds(swarm: SwarmView) -> list[Hold]:
     """Return one hold for all objects of the engine that could not be read.
 
     Such an object holds up only what it may concern (I8). It might use any version, so nothing is
@@ -275,16 +296,16 @@ def not_understood(swarm: SwarmView) -> list[Hold]:
     """
     if not swarm.unread:
         return []
-    shown = ", ".join(str(unread) for unread in swarm.unread[:_MOST_SHOWN])
-    more = len(swarm.unread) - _MOST_SHOWN
+    shown = ", ".join(str(unread) for unread in swarm.unread[:_MAX_OBJECTS_IN_MESSAGE])
+    more = len(swarm.unread) - _MAX_OBJECTS_IN_MESSAGE
     shown += f" and {more} more" if more > 0 else ""
     message = f"the engine's answer is not understood: {shown}"
-    if swarm.blind:
+    if swarm.has_unparsed_objects:
         message += "; nothing is removed and no lease is revoked meanwhile"
     return [Hold(secret="", reason=Reason.NOT_UNDERSTOOD, message=message)]
 
 
-def with_unread(target: Target, swarm: SwarmView) -> Target:
+def with_unparsed_secret_hold(target: SecretTarget, swarm: SwarmView) -> SecretTarget:
     """Hold a secret that may own an unreadable Docker secret, which may be its newest version."""
     name = target.secret.name
     suspect = next((unread for unread in swarm.unread if unread.may_be_of(name)), None)
@@ -293,7 +314,7 @@ def with_unread(target: Target, swarm: SwarmView) -> Target:
     return replace(target, create=None, unread=True, hold=_not_understood_hold(name, suspect))
 
 
-def unread_service(name: str, service: str, swarm: SwarmView) -> Hold | None:
+def unparsed_service_hold(name: str, service: str, swarm: SwarmView) -> Hold | None:
     """Return the hold for a service that exists but is unreadable; None for any other."""
     matching = (
         unread for unread in swarm.unread if unread.kind == "service" and unread.name == service
@@ -302,10 +323,20 @@ def unread_service(name: str, service: str, swarm: SwarmView) -> Hold | None:
     return _not_understood_hold(name, unread, service) if unread else None
 
 
-def _not_understood_hold(name: str, unread: Unread, service: str = "") -> Hold:
+def _not_understood_hold(name: str, unread: UnparsedObject, service: str = "") -> Hold:
     return Hold(
         secret=name,
         reason=Reason.NOT_UNDERSTOOD,
         message=f"the engine's answer on {unread} is unclear",
         service=service,
     )
+
+
+# Former names, which are released.
+Versions = VersionDecision
+many_missing = many_missing_hold
+second_look_of = pending_confirmation_of
+with_second_look = with_missing_confirmed
+not_understood = unparsed_object_holds
+with_unread = with_unparsed_secret_hold
+unread_service = unparsed_service_hold

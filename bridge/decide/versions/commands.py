@@ -9,60 +9,68 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from bridge.decide.versions.rollback_targets import rollback_targets
-from bridge.decide.versions.withheld import Facts, Purpose
+from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
 from bridge.model.stored.history import without_adoption_marks
-from bridge.model.stored.marks import FAILURES, By
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.same_content import with_other_content
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
-_LIFTS = {Do.RETRY: FAILURES, Do.RESUME: frozenset({By.OPERATOR})}
+_QUARANTINES_LIFTED_BY = {
+    RequestCommand.RETRY: FAILURE_CAUSES,
+    RequestCommand.RESUME: frozenset({QuarantineCause.OPERATOR}),
+}
 
 
-def by_operator(version: SecretVersion) -> frozenset[str]:
+def quarantined_by_operator_for(version: SecretVersion) -> frozenset[str]:
     """Return the ids of the services for which an operator has quarantined a version."""
-    return frozenset(version.quarantines(By.OPERATOR))
+    return frozenset(version.quarantines(QuarantineCause.OPERATOR))
 
 
-def lifted(version: SecretVersion, command: Do) -> frozenset[str]:
+def quarantines_lifted_by(version: SecretVersion, command: RequestCommand) -> frozenset[str]:
     """Return the ids of the services whose quarantine a command lifts; "" stands for all."""
-    if command not in _LIFTS:
+    if command not in _QUARANTINES_LIFTED_BY:
         return frozenset()
-    if version.rolled_back and (command == Do.RESUME or version.has_failed):
+    if version.rolled_back and (command == RequestCommand.RESUME or version.has_failed):
         # If a version failed and was then rolled back, either command drops both marks. Otherwise
         # it would take both commands to try it again.
         return version.quarantined_for
     # ``retry`` drops the marks of failures, ``resume`` those of operators.
-    return frozenset(version.quarantines(*_LIFTS[command]))
+    return frozenset(version.quarantines(*_QUARANTINES_LIFTED_BY[command]))
 
 
-_LIFTING = frozenset({Do.RETRY, Do.RESUME})
-_SURVIVE_LIFTING = _LIFTING | {Do.ROTATE, Do.RESYNC}
+_LIFTING_COMMANDS = frozenset({RequestCommand.RETRY, RequestCommand.RESUME})
+_KEPT_BY_LIFTING_COMMAND = _LIFTING_COMMANDS | {RequestCommand.ROTATE, RequestCommand.RESYNC}
 
 
-def joined(request: OperatorRequest, pending: OperatorRequest | None) -> OperatorRequest:
+def merge_with_pending(
+    request: OperatorRequest, pending: OperatorRequest | None
+) -> OperatorRequest:
     """Return the request to store, given a new one and the pending one that it replaces."""
-    earlier = _queue(pending)
+    earlier = _pending_requests(pending)
     # ``retry`` and ``resume`` only lift quarantines, so they cancel neither each other nor a
     # request for a new version. They go first, since that one may have to wait for Vault.
-    if request.do in _LIFTING:
+    if request.do in _LIFTING_COMMANDS:
         return replace(
-            request, then=tuple(r for r in earlier if r.do in _SURVIVE_LIFTING - {request.do})
+            request,
+            then=tuple(r for r in earlier if r.do in _KEPT_BY_LIFTING_COMMAND - {request.do}),
         )
     # A leaked credential is still revoked at once if ``rotate`` is repeated without the option.
-    if request.do == Do.ROTATE:
-        rotations = [request, *(r for r in earlier if r.do == Do.ROTATE)]
+    if request.do == RequestCommand.ROTATE:
+        rotations = [request, *(r for r in earlier if r.do == RequestCommand.ROTATE)]
         at_once, first = any(r.at_once for r in rotations), any(r.first for r in rotations)
         return replace(request, at_once=at_once, first=first)
     return request
 
 
-def cancelled(request: OperatorRequest, pending: OperatorRequest | None) -> tuple[Do, ...]:
+def cancelled_commands(
+    request: OperatorRequest, pending: OperatorRequest | None
+) -> tuple[RequestCommand, ...]:
     """Return the pending commands that a new request cancels."""
-    written = joined(request, pending)
+    written = merge_with_pending(request, pending)
     kept = {written.do, *(r.do for r in written.then)}
-    return tuple(r.do for r in _queue(pending) if r.do not in kept)
+    return tuple(r.do for r in _pending_requests(pending) if r.do not in kept)
 
 
 def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
@@ -70,22 +78,22 @@ def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest |
     versions = tuple(versions)
     if versions and versions[0].rollback:
         return True  # what it keeps out is not mirrored yet
-    return any(lifted(v, Do.RESUME) for v in versions) or (
-        pending is not None and pending.do == Do.ROLLBACK
+    return any(quarantines_lifted_by(v, RequestCommand.RESUME) for v in versions) or (
+        pending is not None and pending.do == RequestCommand.ROLLBACK
     )
 
 
-def _queue(pending: OperatorRequest | None) -> tuple[OperatorRequest, ...]:
+def _pending_requests(pending: OperatorRequest | None) -> tuple[OperatorRequest, ...]:
     if pending is None or pending.refused:
         return ()
-    return pending.alone, *pending.then
+    return pending.without_queue, *pending.then
 
 
-def former_of(
+def default_rollback_target(
     versions: Sequence[SecretVersion],
     pending: OperatorRequest | None = None,
     *,
-    facts_of: Callable[[SecretVersion], Facts] = lambda _: Facts(),
+    facts_of: Callable[[SecretVersion], VersionFacts] = lambda _: VersionFacts(),
     vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
     """Return the default target of ``rollback``; None if no earlier version is usable.
@@ -99,21 +107,21 @@ def former_of(
     current, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
     # An adoption's quarantine for a forgotten service says nothing against a version.
     rejected_ids = {v.id for v in without_adoption_marks(versions) if v.quarantined}
-    last_good = next((v for v in earlier if v.has_served and v.id not in rejected_ids), None)
+    last_good = next((v for v in earlier if v.counts_as_working and v.id not in rejected_ids), None)
 
-    def facts(version: SecretVersion) -> Facts:
+    def facts(version: SecretVersion) -> VersionFacts:
         return replace(
             facts_of(version),
-            is_former=last_good is None or version.order >= last_good.order,
-            is_released=_is_released_by(pending, version),
+            is_directly_previous=last_good is None or version.order >= last_good.order,
+            is_quarantine_being_lifted=_is_released_by(pending, version),
         )
 
-    targets = rollback_targets(earlier, current, Purpose.COMMAND, facts)
+    targets = rollback_targets(earlier, current, HandoutPurpose.COMMAND, facts)
     # One that was rolled back by hand for some service comes last.
     return min(targets, key=lambda version: version.id in rejected_ids, default=None)
 
 
-def preceding(
+def previous_sound_version(
     versions: Sequence[SecretVersion],
     pending: OperatorRequest | None = None,
     *,
@@ -129,7 +137,7 @@ def _current_and_earlier(
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.
-    released = [v for v in versions if not v.withdrawn or _is_released_by(pending, v)]
+    released = [v for v in versions if not v.is_quarantined_for_all or _is_released_by(pending, v)]
     current = None
     if released and not vault_is_ahead:
         current = released.pop(0)
@@ -140,19 +148,19 @@ def _current_and_earlier(
         released = [version for version in released if version.id in others]
     # A failure of one service rules a version out, even after a retry, until it is good.
     earlier = [version for version in released if not (version.has_failed or version.is_gone)]
-    return current, _without_possible_typos(earlier, released)
+    return current, _only_versions_that_worked(earlier, released)
 
 
-def _without_possible_typos(
+def _only_versions_that_worked(
     earlier: list[SecretVersion], released: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
     """Return the versions that have worked; all if none has run, as with jobs alone."""
-    if not any(version.has_served_anywhere or version.unconfirmed for version in released):
+    if not any(version.counts_as_working_anywhere or version.unconfirmed for version in released):
         return earlier
-    return [version for version in earlier if version.has_served_anywhere]
+    return [version for version in earlier if version.counts_as_working_anywhere]
 
 
-def instead_of_former(name: str, versions: Sequence[SecretVersion]) -> str:
+def advice_without_rollback_target(name: str, versions: Sequence[SecretVersion]) -> str:
     """Return advice for an operator who has no version to roll back to."""
     advice = "write a corrected value to Vault"
     if any(version.identity.source.leased for version in versions):
@@ -179,10 +187,12 @@ def destroyed_hint(version: SecretVersion) -> str:
 
 def _is_released_by(pending: OperatorRequest | None, version: SecretVersion) -> bool:
     requests = (pending, *pending.then) if pending else ()
-    return any("" in lifted(version, request.do) for request in requests)
+    return any("" in quarantines_lifted_by(version, request.do) for request in requests)
 
 
-def chosen(versions: Sequence[SecretVersion], request: OperatorRequest) -> SecretVersion | None:
+def requested_rollback_target(
+    versions: Sequence[SecretVersion], request: OperatorRequest
+) -> SecretVersion | None:
     """Return the version that a rollback request names; None if it does not exist.
 
     Of a recreated version, this is the latest copy that is not quarantined.
@@ -194,14 +204,14 @@ def chosen(versions: Sequence[SecretVersion], request: OperatorRequest) -> Secre
     return min(copies, key=lambda version: version.quarantined, default=None)
 
 
-def to_option(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
+def to_option_value(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
     """Return the value of ``--to`` for a version: its number, unless that is ambiguous."""
     number = version.identity.version
     is_unique = sum(other.identity.version == number for other in versions) == 1
-    return number if is_unique and not version.identity.by_hand else version.docker_name
+    return number if is_unique and not version.identity.is_hand_made else version.docker_name
 
 
-def left_by_hand(
+def versions_left_manually(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[SecretVersion, list[str]], ...]:
     """Return the versions that somebody moved services away from, with those services' ids.
@@ -220,9 +230,20 @@ def left_by_hand(
                 continue
             if version.id in service.secret_ids or version.is_rolling_to(service_id):
                 break
-            if version.rolled(service_id):
+            if version.finished_rollout_to(service_id):
                 moved_away.setdefault(version.id, []).append(service_id)
                 break
     return tuple(
         (version, moved_away[version.id]) for version in versions if version.id in moved_away
     )
+
+
+# Former names, which are released.
+by_operator = quarantined_by_operator_for
+lifted = quarantines_lifted_by
+joined = merge_with_pending
+cancelled = cancelled_commands
+former_of = default_rollback_target
+instead_of_former = advice_without_rollback_target
+chosen = requested_rollback_target
+left_by_hand = versions_left_manually

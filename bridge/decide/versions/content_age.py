@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import Format
 from bridge.model.cycle.actions import Annotate, CreateSecret, EarlierContent
 from bridge.model.cycle.world import World
@@ -20,16 +20,16 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.same_content import has_same_value
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import instant, moment, timestamp
+from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import CONTENT
-from bridge.model.versions.source import Identity, made_by_hand
+from bridge.model.versions.source import Identity, hand_made_identity
 
-MOST_READS = 10
+MAX_EARLIER_READS = 10
 """Most earlier versions that are read to date a new one; Vault keeps this many by default."""
 
 
-def content_dates(
+def content_dates_by_version(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> dict[str, ContentDates]:
     """Return the dates of the versions of one secret, by id.
@@ -42,32 +42,34 @@ def content_dates(
     times = _times_of_files(versions, world)
     dates: dict[str, ContentDates] = {}
     newest_good: str | None = None
-    repeats = _repeats_of_hand_made(versions)
-    for version in sorted(versions, key=lambda v: (instant(v.identity.created), v.remade)):
+    repeats = _ids_equal_to_hand_made(versions)
+    for version in sorted(
+        versions, key=lambda v: (parse_nanoseconds(v.identity.created), v.remade)
+    ):
         files = {file: times[stored.id] for file, stored in version.files.items()}
         version_dates = ContentDates.of(files, ageless or ())
         if ageless is None and version.content_dates.oldest in files:
             version_dates = ContentDates(files, version.content_dates.oldest)
-        if _has_lost_its_equal(version, times) and version_dates.is_older_than(
+        if _is_same_as_pruned_version(version, times) and version_dates.is_older_than(
             version.identity.created
         ):
             # The pruned version with the same bytes counts as good, as in the status in Vault.
             newest_good = newest_good or version_dates.created
         unchanged = version.id in repeats or _is_unchanged(version, version_dates, newest_good)
         dates[version.id] = replace(version_dates, unchanged=unchanged)
-        if version.has_served:
+        if version.counts_as_working:
             newest_good = max(
-                newest_good or version_dates.created, version_dates.created, key=instant
+                newest_good or version_dates.created, version_dates.created, key=parse_nanoseconds
             )
     return dates
 
 
-def _repeats_of_hand_made(versions: Sequence[SecretVersion]) -> set[str]:
+def _ids_equal_to_hand_made(versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the mirrored versions whose value services had from a hand-made secret.
 
     Vault may have had the value first, so no date shows this.
     """
-    hand_made = [version for version in versions if version.identity.by_hand]
+    hand_made = [version for version in versions if version.identity.is_hand_made]
     mirrored = (version for version in versions if not version.adopted)
     return {v.id for v in mirrored if any(has_same_value(v, other) for other in hand_made)}
 
@@ -91,7 +93,7 @@ def _is_unchanged(version: SecretVersion, dates: ContentDates, newest_good: str 
         return False  # `resync` kept the verdict, and the good first copy is no earlier version
     if newest_good is None:
         return False  # no service is known to have had any content before
-    return instant(dates.created) <= instant(newest_good)
+    return parse_nanoseconds(dates.created) <= parse_nanoseconds(newest_good)
 
 
 def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str, str]:
@@ -99,17 +101,19 @@ def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str
     times: dict[str, str] = {}
     for version in versions:
         for file, stored in version.files.items():
-            times[stored.id] = _own_time(version, file)
+            times[stored.id] = _own_file_time(version, file)
     equals: dict[str, list[str]] = {}
     for one, other in _equal_files(versions):
         equals.setdefault(one, []).append(other)
         equals.setdefault(other, []).append(one)
     for version in versions:
-        if _has_lost_its_equal(version, times) and (before := _previous_time(version, world)):
+        if _is_same_as_pruned_version(version, times) and (
+            before := _previous_time(version, world)
+        ):
             times |= {stored.id: before for stored in version.files.values()}
     # Each time spreads to all equal Docker secrets that no earlier one has reached.
     earliest: dict[str, str] = {}
-    for first in sorted(times, key=lambda secret_id: instant(times[secret_id])):
+    for first in sorted(times, key=lambda secret_id: parse_nanoseconds(times[secret_id])):
         pending = [first]
         while pending:
             secret_id = pending.pop()
@@ -119,12 +123,12 @@ def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str
     return earliest
 
 
-def _own_time(version: SecretVersion, file: str) -> str:
+def _own_file_time(version: SecretVersion, file: str) -> str:
     time = version.content_dates.files.get(file, version.identity.created)
     if version.adopted:
         # Services often had the value long before somebody wrote it to Vault.
-        in_swarm = made_by_hand(version.identity.source, version.created).created
-        return min(time, in_swarm, key=instant)
+        in_swarm = hand_made_identity(version.identity.source, version.created).created
+        return min(time, in_swarm, key=parse_nanoseconds)
     return time
 
 
@@ -141,7 +145,7 @@ def _equal_files(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]
                 yield files[file_of[other]].id, other
 
 
-def _has_lost_its_equal(version: SecretVersion, existing: Collection[str]) -> bool:
+def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]) -> bool:
     """Return whether only ``same`` dates a version, and names a Docker secret that is pruned."""
     if version.dated or version.adopted:
         return False
@@ -157,21 +161,25 @@ def _previous_time(version: SecretVersion, world: World) -> str | None:
     previous = document.versions.get(identity.version - 1)
     if previous is None:
         return None
-    return min(previous.created, identity.created, key=instant)
+    return min(previous.created, identity.created, key=parse_nanoseconds)
 
 
-def date_notes(targets: Iterable[Target], world: World) -> Iterator[Annotate]:
+def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> Iterator[Annotate]:
     """Yield the writes of content dates that the labels lack, so that the evidence gets them."""
     for target in targets:
-        if target.unread or not any(map(_may_have_older_content, target.own)):
+        if target.unread or not any(map(_may_have_older_content, target.all_versions)):
             continue
-        dates = content_dates(target.own, world, target.secret.ageless_files)
-        for version in target.own:
+        dates = content_dates_by_version(
+            target.all_versions, world, target.secret.never_rotated_files
+        )
+        for version in target.all_versions:
             version_dates = dates[version.id]
             if _needs_label(version_dates, version):
-                why = f"its content last changed at {timestamp(moment(version_dates.created))}"
+                why = (
+                    f"its content last changed at {timestamp(parse_seconds(version_dates.created))}"
+                )
                 put = {CONTENT: version_dates.write()}
-                yield Annotate.on(version, reason=Reason.CONTENT_DATED, why=why, put=put)
+                yield Annotate.for_version(version, reason=Reason.CONTENT_DATED, why=why, put=put)
 
 
 def _needs_label(dates: ContentDates, version: SecretVersion) -> bool:
@@ -182,27 +190,31 @@ def _needs_label(dates: ContentDates, version: SecretVersion) -> bool:
     return any(time != version.identity.created for time in dates.files.values())
 
 
-def with_earlier_content(target: Target, context: Context) -> Target:
+def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget:
     """Return the target with the earlier content that its next version is compared with."""
     create = target.create
     if not isinstance(create, CreateSecret):
         return target
-    ageless = target.secret.ageless_files
-    dates = content_dates(target.own, context.world, ageless)
+    ageless = target.secret.never_rotated_files
+    dates = content_dates_by_version(target.all_versions, context.world, ageless)
     copies = [version for version in target.mirrors if version.identity == create.identity]
-    served = (v for v in target.own if v.has_served and v.identity != create.identity)
+    served = (
+        v for v in target.all_versions if v.counts_as_working and v.identity != create.identity
+    )
     good = [dates[version.id].created for version in served]
     earlier = EarlierContent(
         dates=dates,
-        in_vault=_only_in_vault(target, create.identity, context),
+        in_vault=_versions_only_in_vault(target, create.identity, context),
         recreated=_dates_kept_by_resync(copies, target, dates),
-        newest_good=max(good, key=instant, default=None),
+        newest_good=max(good, key=parse_nanoseconds, default=None),
         ageless=ageless,
     )
     return replace(target, create=replace(create, earlier_content=earlier))
 
 
-def _only_in_vault(target: Target, current: Identity, context: Context) -> tuple[Identity, ...]:
+def _versions_only_in_vault(
+    target: SecretTarget, current: Identity, context: Context
+) -> tuple[Identity, ...]:
     """Return the earlier versions that the engine cannot compare, the oldest first.
 
     They were pruned, never mirrored, or mirrored in another format.
@@ -210,7 +222,7 @@ def _only_in_vault(target: Target, current: Identity, context: Context) -> tuple
     secret = target.secret
     if secret.max_age is None or secret.content.lease:
         return ()  # former values are read only where a policy needs the age
-    document = context.vault.at(secret.source)
+    document = context.vault.result_for(secret.source)
     if isinstance(document, Unreadable):
         return ()
     comparable = {v.identity for v in target.mirrors if v.shape == secret.content.shape}
@@ -218,11 +230,11 @@ def _only_in_vault(target: Target, current: Identity, context: Context) -> tuple
     earlier = [
         identity for identity in readable if identity < current and identity not in comparable
     ]
-    return tuple(reversed(earlier[:MOST_READS]))
+    return tuple(reversed(earlier[:MAX_EARLIER_READS]))
 
 
 def _dates_kept_by_resync(
-    copies: Sequence[SecretVersion], target: Target, dates: Mapping[str, ContentDates]
+    copies: Sequence[SecretVersion], target: SecretTarget, dates: Mapping[str, ContentDates]
 ) -> ContentDates | None:
     """Return the dates that ``resync`` keeps: other bytes of the same value are no rotation."""
     if not copies:
@@ -233,3 +245,8 @@ def _dates_kept_by_resync(
     if was_raw and content.format == Format.RAW and not same_field:
         return None  # another field is another value
     return dates[former.id]
+
+
+# Former names, which are released.
+content_dates = content_dates_by_version
+date_notes = content_date_label_writes

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import DesiredSecret, Format
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 
 
-def content_change(target: Target) -> str:
+def describe_content_change(target: SecretTarget) -> str:
     """Return how the newest version's content differs from the configured one; empty if not."""
-    version, wanted = target.usable, target.secret.content.shape
+    version, wanted = target.newest_usable, target.secret.content.shape
     if version is None or target.create or version.shape in ("", wanted):
         return ""
     stored, configured = _readable_shape(version.shape), _readable_shape(wanted)
@@ -37,18 +37,18 @@ def _readable_shape(shape: str) -> str:
     return ":".join([parts[0], *parts[2:]]) if hashed else shape
 
 
-def changed_contents(targets: Iterable[Target]) -> dict[str, Hold]:
+def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
     """Return a notice for each pending change of content, by secret name."""
     return {
         target.secret.name: Hold(
             secret=target.secret.name, reason=Reason.CONTENT_CHANGED, message=change
         )
         for target in targets
-        if (change := content_change(target))
+        if (change := describe_content_change(target))
     }
 
 
-def cannot_resync(secret: DesiredSecret) -> str:
+def why_resync_is_impossible(secret: DesiredSecret) -> str:
     """Return why no version of a secret can ever be recreated; empty where it can."""
     why = secret.source.not_remade
     if not why:
@@ -57,3 +57,9 @@ def cannot_resync(secret: DesiredSecret) -> str:
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+content_change = describe_content_change
+changed_contents = content_change_notices
+cannot_resync = why_resync_is_impossible

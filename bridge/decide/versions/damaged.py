@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.model.reasons import Reason
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Identity
 
 
-def predecessors(
+def versions_to_compare_flaws(
     name: str, identity: Identity, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[SecretVersion, ...]:
     """Return the versions against which a new flaw holds a version; none if nothing holds it.
@@ -28,20 +28,20 @@ def predecessors(
     return tuple({version.id: version for version in (*versions[:1], *sound[:1])}.values())
 
 
-def is_lifted(
-    verdict: Verdict, name: str, versions: Sequence[SecretVersion], swarm: SwarmView
+def is_damage_approved(
+    verdict: ContentVerdict, name: str, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     """Return whether a verdict is about damage that an operator has accepted."""
     is_damage = verdict.reason == Reason.CONTENT_DAMAGED
     return is_damage and _is_accepted(name, verdict.identity, versions, swarm)
 
 
-def awaiting_approval(name: str, swarm: SwarmView) -> Verdict | None:
+def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | None:
     """Return the stored verdict on a secret's damaged version, unless that is approved."""
     verdict = swarm.verdicts.get(name)
     if verdict is None or verdict.reason != Reason.CONTENT_DAMAGED:
         return None
-    return None if is_lifted(verdict, name, (), swarm) else verdict
+    return None if is_damage_approved(verdict, name, (), swarm) else verdict
 
 
 def _is_accepted(

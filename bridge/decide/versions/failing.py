@@ -11,16 +11,18 @@ from collections.abc import Iterable
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UNFINISHED, Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 
 
-def fails_after_all(service: Service, version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def crashes_after_rollout(
+    service: Service, version: SecretVersion, swarm: SwarmView, now: float
+) -> bool:
     """Return whether a service has been failing on a version since its rollout finished."""
     done = version.rolled_at(service.id)
-    return done is not None and _fails_since(done, service, version, swarm, now)
+    return done is not None and _crashes_since(done, service, version, swarm, now)
 
 
-def _fails_since(
+def _crashes_since(
     since: float, service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service fails on a version, judged by tasks that ended after ``since``."""
@@ -31,7 +33,7 @@ def _fails_since(
     return swarm.history_of(service).blames_version(version.id, since, now)
 
 
-def is_stuck(
+def is_stalled_by_crashes(
     version: SecretVersion, former: Iterable[SecretVersion], swarm: SwarmView, now: float
 ) -> bool:
     """Return whether only services that fail on a version keep it from becoming good.
@@ -39,17 +41,25 @@ def is_stuck(
     Args:
         former: The older versions.
     """
-    if any(other.id in swarm.used_ids or other.id in swarm.back_ids for other in former):
+    if any(other.id in swarm.used_ids or other.id in swarm.rollback_target_ids for other in former):
         return False  # some services are still moving, or may be rolled back
     users = swarm.services_by_secret.get(version.id, ())
-    return any(keeps_failing(service, version, swarm, now) for service in users)
+    return any(crashes_after_rollout_or_deploy(service, version, swarm, now) for service in users)
 
 
-def keeps_failing(service: Service, version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def crashes_after_rollout_or_deploy(
+    service: Service, version: SecretVersion, swarm: SwarmView, now: float
+) -> bool:
     """Return whether a service fails on a version, whether it was rolled to it or deployed so."""
-    if version.rolled(service.id) or version.is_rolling_to(service.id):
-        return fails_after_all(service, version, swarm, now)
-    if version.identity.source.ending == Ending.ROTATION:
+    if version.finished_rollout_to(service.id) or version.is_rolling_to(service.id):
+        return crashes_after_rollout(service, version, swarm, now)
+    if version.identity.source.ending == InvalidatedBy.ROTATION:
         return False  # the next generation would take the user of the rollback target (I4)
     # The service was deployed with it and has no rollout that could fail, so all its tasks count.
-    return _fails_since(0.0, service, version, swarm, now)
+    return _crashes_since(0.0, service, version, swarm, now)
+
+
+# Former names, which are released.
+fails_after_all = crashes_after_rollout
+is_stuck = is_stalled_by_crashes
+keeps_failing = crashes_after_rollout_or_deploy

@@ -10,7 +10,7 @@ from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 
-def held_by_release(
+def held_by_failed_release(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[SecretVersion, Service]]:
     """Yield each service with a failed release, after the version that it waits for.

@@ -5,9 +5,10 @@ Each public function returns the label writes for one fact:
 
 - ``unused_marks``: nothing needs an older value any more, so its owner may revoke it.
 - ``deletion_marks``: somebody has deleted, destroyed or undeleted a version in Vault.
-- ``restore_marks``: Vault was restored from a backup that lacks a version.
-- ``failing_marks``: tasks crash on a static password whose role the next password needs.
-- ``removed_service_marks``: a service that some labels are about no longer exists.
+- ``quarantine_lost_in_restore``: Vault was restored from a backup that lacks a version.
+- ``quarantine_failing_generation``: tasks crash on a static password whose role the next password
+  needs.
+- ``drop_removed_service_labels``: a service that some labels are about no longer exists.
 
 A quarantine is the mark that keeps a version from services. Operators read it as "set aside".
 """
@@ -17,13 +18,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from bridge.decide.versions.aliases import adopted_value_runs
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import failed_lately, may_crash_on, needed_values
+from bridge.decide.versions.aliases import may_task_have_adopted_value
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.use import (
+    has_recent_failures,
+    ids_with_needed_value,
+    must_delay_success,
+)
 from bridge.model.cycle.actions import Annotate, Chain
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -37,12 +42,13 @@ __all__ = [
     "failing_marks",
     "gone_marks",
     "outlived_marks",
+    "quarantine_failing_generation",
     "unused_marks",
 ]
 
 
 def unused_marks(
-    target: Target, swarm: SwarmView, now: float, *, has_hand_made: bool = False
+    target: SecretTarget, swarm: SwarmView, now: float, *, has_hand_made: bool = False
 ) -> list[Annotate]:
     """Mark the older versions whose value may be revoked, and withdraw outdated marks.
 
@@ -55,34 +61,36 @@ def unused_marks(
         return []  # there is no older version
     if swarm.may_miss_references:
         return []  # an object could not be parsed, or a service changed during the read
-    if swarm.wish_to(Do.ROLLBACK, target.secret.name):
+    if swarm.pending_request(RequestCommand.ROLLBACK, target.secret.name):
         return []  # an operator's rollback rewrites these marks in this cycle
 
     newest, *older = target.mirrors
-    needed = needed_values(newest, older, swarm, now, has_hand_made=has_hand_made)
+    needed = ids_with_needed_value(newest, older, swarm, now, has_hand_made=has_hand_made)
     withdrawals = [_withdraw_unused(v) for v in older if v.unused and v.id in needed]
 
     free = [version for version in _replaced_versions(target, swarm) if version.id not in needed]
-    if free and may_crash_on(newest, swarm, now):
+    if free and must_delay_success(newest, swarm, now):
         return withdrawals  # another secret may be to blame, but a crash loop is no evidence (I16)
     return withdrawals + [_declare_unused(version, now) for version in free]
 
 
-def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
+def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVersion]:
     """Return the older versions without a mark that the newest one is proven to have replaced."""
     newest, *older = target.mirrors
     if newest.quarantined:
         return []  # services return to an older version
-    if any(version.id in swarm.used_ids or version.id in swarm.back_ids for version in older):
+    if any(
+        version.id in swarm.used_ids or version.id in swarm.rollback_target_ids for version in older
+    ):
         return []  # a service still has an older version, or may be rolled back to one
-    if adopted_value_runs(target.own, swarm):
+    if may_task_have_adopted_value(target.all_versions, swarm):
         return []  # a task still has the hand-made value that an alias has replaced
 
     # After a restore, Vault's current version may be another than the newest. Both stay unmarked.
     current = newest.identity, target.current
     # This includes a version that never worked: after a leak, somebody waits for its mark.
     unmarked = [v for v in older if not v.unused and v.identity not in current]
-    if newest.may_be_followed:
+    if newest.is_rollout_complete:
         return unmarked
     if newest.id in swarm.services_by_secret:
         return []  # its services have yet to prove it
@@ -92,36 +100,38 @@ def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
 
 def _declare_unused(version: SecretVersion, now: float) -> Annotate:
     why = "no service or task uses it: you can revoke the values that the newest version replaced"
-    return Annotate.on(version, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)})
+    return Annotate.for_version(
+        version, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)}
+    )
 
 
 def _withdraw_unused(version: SecretVersion) -> Annotate:
     why = "its value is in use again, or may be"
     put = {RETIRED: version.unused}  # somebody may have revoked it meanwhile (I15)
     drop = frozenset({UNUSED})
-    return Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put, drop=drop)
+    return Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put, drop=drop)
 
 
-def deletion_marks(target: Target) -> Iterator[Annotate]:
+def deletion_marks(target: SecretTarget) -> Iterator[Annotate]:
     """Record which versions were taken out of Vault, for commands and for an outage of Vault."""
     if target.hold and target.hold.reason == Reason.LOOKING_AGAIN:
         return  # a second read has yet to confirm Vault's answer
-    for version in target.own:
+    for version in target.all_versions:
         deletion = target.deletions.get(version.id, Deletion.NONE)
         if deletion == version.deletion:
             continue  # the mark is up to date
         if deletion:
             why = f"it is {deletion} in Vault: no further service gets it"
             put = {DELETION: deletion.value}
-            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put)
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
         else:
             drop = frozenset({DELETION, ALLOWED})
-            yield Annotate.on(
+            yield Annotate.for_version(
                 version, reason=Reason.SUPERSEDED, why="Vault has it again", drop=drop
             )
 
 
-def restore_marks(target: Target, now: float) -> list[Annotate]:
+def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotate]:
     """Quarantine the versions that a restore of Vault lost, once a newer one is mirrored.
 
     Suppose that the swarm has v7, Vault is restored to v5, and somebody writes a new v6. Services
@@ -131,20 +141,28 @@ def restore_marks(target: Target, now: float) -> list[Annotate]:
     if not lost_in_restore:
         return []
     why = f"Vault was restored to before it, and {target.secret.source} was written to since"
-    put = {aside_label(): Quarantine(By.RESTORE, timestamp(now), why).write()}
-    return [Annotate.on(v, reason=Reason.SUPERSEDED, why=why, put=put) for v in lost_in_restore]
+    put = {
+        quarantine_label_name(): Quarantine(QuarantineCause.RESTORE, timestamp(now), why).write()
+    }
+    return [
+        Annotate.for_version(v, reason=Reason.SUPERSEDED, why=why, put=put) for v in lost_in_restore
+    ]
 
 
-def failing_marks(target: Target, now: float) -> Iterator[Annotate]:
+def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[Annotate]:
     """Quarantine for all services the generation whose static role the next one needs."""
     if target.failing:
         why = "tasks fail on it since its bake, and the next password needs its role"
-        put = {aside_label(): Quarantine(By.FAILURE, timestamp(now), why).write()}
+        put = {
+            quarantine_label_name(): Quarantine(
+                QuarantineCause.FAILURE, timestamp(now), why
+            ).write()
+        }
         why = f"set aside for all services: {why}"
-        yield Annotate.on(target.failing, reason=Reason.ROLL_FAILED, why=why, put=put)
+        yield Annotate.for_version(target.failing, reason=Reason.ROLL_FAILED, why=why, put=put)
 
 
-def removed_service_marks(instance: str, swarm: SwarmView) -> list[Chain]:
+def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
     """Drop the labels of removed services, in one write for each version.
 
     A recreated service has another id, so nothing is rolled back. Only a failure stays, until a
@@ -152,10 +170,10 @@ def removed_service_marks(instance: str, swarm: SwarmView) -> list[Chain]:
     inconsistent, or come from a manager that lags.
     """
     chains: list[Chain] = []
-    for version in swarm.mirrors:
+    for version in swarm.versions:
         if version.instance != instance:
             continue
-        removed_ids = swarm.gone_services(version)
+        removed_ids = swarm.removed_service_ids(version)
         if not removed_ids:
             continue
 
@@ -165,22 +183,26 @@ def removed_service_marks(instance: str, swarm: SwarmView) -> list[Chain]:
             drop.update(labels[service_id])
         if not _is_superseded(version, swarm):
             # Removing the service that failed must not let the version go to the others.
-            drop -= {aside_label(service_id) for service_id in version.failed_services}
+            drop -= {quarantine_label_name(service_id) for service_id in version.failed_services}
         if drop:
             why = "services that are gone are forgotten"
-            write = Annotate.on(version, reason=Reason.SERVICE_GONE, why=why, drop=frozenset(drop))
+            write = Annotate.for_version(
+                version, reason=Reason.SERVICE_GONE, why=why, drop=frozenset(drop)
+            )
             chains.append((replace(write, gone=removed_ids),))
     return chains
 
 
 def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a newer version is good, and this one is no rollback target any more."""
-    versions = swarm.mirrors_of(version.instance, version.secret)
-    replaced = any(other.may_be_followed and version.order < other.order for other in versions)
-    retired = version.leased.over if version.leased else version.declared_unused
+    versions = swarm.versions_of(version.instance, version.secret)
+    replaced = any(other.is_rollout_complete and version.order < other.order for other in versions)
+    retired = version.leased.is_retiring_or_invalid if version.leased else version.declared_unused
     return replaced and bool(retired)
 
 
 # Former names, which are released.
-outlived_marks = restore_marks
-gone_marks = removed_service_marks
+failed_lately = has_recent_failures
+failing_marks = quarantine_failing_generation
+outlived_marks = quarantine_lost_in_restore
+gone_marks = drop_removed_service_labels

@@ -10,41 +10,50 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.decision import Decision, independent_chains
 from bridge.decide.inputs.trees import tree_of
-from bridge.decide.versions.adoption import adoption, released
+from bridge.decide.versions.adoption import bridge_label_names, plan_adoption
 from bridge.decide.versions.commands import (
-    chosen,
     destroyed_message,
-    left_by_hand,
-    lifted,
+    quarantines_lifted_by,
+    requested_rollback_target,
+    versions_left_manually,
 )
-from bridge.decide.versions.held_by_release import held_by_release
-from bridge.decide.versions.kept_out import corrected_rollback, rollback_reason, unmirrored_writes
+from bridge.decide.versions.held_by_release import held_by_failed_release
+from bridge.decide.versions.late_writes import (
+    retargeted_rollback,
+    rollback_reason,
+    unmirrored_writes,
+)
 from bridge.decide.versions.refused_adoptions import refused_by_guard
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps
-from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name
+from bridge.model.advice.table import ROTATE, USUAL_STEPS, rollback_to_withheld_step
 from bridge.model.configuration.desired import Tree
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import UNREACHABLE, Reason
-from bridge.model.stored.leased import END_FIRST, END_NOW
-from bridge.model.stored.marks import FAILURES, By, Quarantine, aside_label
-from bridge.model.stored.requests import WISH, Do, OperatorRequest
+from bridge.model.stored.leased import REVOKE_BEFORE_ROLLOUT, REVOKE_WITHOUT_GRACE
+from bridge.model.stored.marks import (
+    FAILURE_CAUSES,
+    Quarantine,
+    QuarantineCause,
+    quarantine_label_name,
+)
+from bridge.model.stored.requests import REQUEST_PREFIX, OperatorRequest, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
     ALLOWED,
-    ASKED,
-    AT_ONCE,
     BLOCKED,
-    END_ASKED,
     FAILED,
+    OPERATOR_REQUEST,
     RETIRED,
     RETIRING,
+    REVOCATION_REQUESTED,
+    REVOKE_AT_ONCE,
     ROLL,
     ROLLBACK,
     UNUSED,
@@ -52,7 +61,7 @@ from bridge.model.versions.labels import (
 
 
 @dataclass(frozen=True, slots=True)
-class Wishes:
+class RequestDecision:
     """The result of handling operators' requests.
 
     Attributes:
@@ -63,93 +72,95 @@ class Wishes:
     decision: Decision
 
 
-def carry_out_wishes(targets: Iterable[Target], context: Context) -> Wishes:
+def plan_operator_requests(targets: Iterable[SecretTarget], context: Context) -> RequestDecision:
     """Return the actions for pending requests, and a hold for each refused one."""
     targets = tuple(targets)
-    answered = {t.secret.name: chain for t in targets if (chain := _carry_out(t, context))}
+    answered = {t.secret.name: chain for t in targets if (chain := _plan_request(t, context))}
     refusals = (_refusal_hold(target, context.swarm) for target in targets)
     decision = Decision(
         chains=tuple(answered.values()),
         holds=tuple(refusal for refusal in refusals if refusal),
     )
-    return Wishes(frozenset(answered), decision)
+    return RequestDecision(frozenset(answered), decision)
 
 
-def _carry_out(target: Target, context: Context) -> Chain:
+def _plan_request(target: SecretTarget, context: Context) -> Chain:
     """Return the actions that carry out or refuse a secret's request; empty if none is due."""
     name = target.secret.name
     request = context.swarm.wishes.get(name)
     if request is None or request.refused:
         return ()
     tree = tree_of(name, target.secret.source, context.desired.trees)
-    if tree and request.do == Do.FORGET:
-        return _lapse_of_forget(name, request, tree, context)
-    document = context.vault.at(target.secret.source)
+    if tree and request.do == RequestCommand.FORGET:
+        return _drop_outdated_forget(name, request, tree, context)
+    document = context.vault.result_for(target.secret.source)
     # A version that is deleted or refused may be days old, and no reason to overrule the command.
     is_unusable = target.hold is not None and not target.hold.waits
     missed = [] if is_unusable else unmirrored_writes(document, target.mirrors)
-    if corrected := corrected_rollback(request, target.mirrors, missed):
+    if corrected := retargeted_rollback(request, target.mirrors, missed):
         why = f"Vault had a newer version than the command knew, so it is a {corrected.text}"
-        label = f"{WISH}{name}"
-        put, drop = {label: corrected.write()}, {label: request.written}
+        label = f"{REQUEST_PREFIX}{name}"
+        put, drop = {label: corrected.write()}, {label: request.stored_text}
         correction = NoteState(name, put, drop, Reason.SUPERSEDED, why)
-        return (correction, *_answer(target, corrected, context))
-    return _answer(target, request, context)
+        return (correction, *_complete_or_refuse(target, corrected, context))
+    return _complete_or_refuse(target, request, context)
 
 
-def _answer(target: Target, request: OperatorRequest, context: Context) -> Chain:
+def _complete_or_refuse(target: SecretTarget, request: OperatorRequest, context: Context) -> Chain:
     name = target.secret.name
-    answer = _evaluate_request(target, request.alone, context)
+    answer = _evaluate_request(target, request.without_queue, context)
     if answer is None:
         return ()
     if isinstance(answer, str):
-        return (_refusal_note(name, request, replace(request, refused=answer)),)
+        return (_store_refusal(name, request, replace(request, refused=answer)),)
     if refused := refused_by_guard(target.secret, request, answer, context):
-        return (_refusal_note(name, request, refused),)
-    if request.do == Do.ROTATE and answer:
+        return (_store_refusal(name, request, refused),)
+    if request.do == RequestCommand.ROTATE and answer:
         return answer  # the request stays until the new generation exists
-    return (*answer, _completion_note(name, request))
+    return (*answer, _complete_request_action(name, request))
 
 
-def _lapse_of_forget(name: str, request: OperatorRequest, tree: Tree, context: Context) -> Chain:
+def _drop_outdated_forget(
+    name: str, request: OperatorRequest, tree: Tree, context: Context
+) -> Chain:
     """Drop a `forget` of a tree's secret that is still needed, or again, as by the next preview."""
     # The path may have been deleted just before the request, whose time has only whole seconds.
-    if context.vault.asked_at(tree.place) <= moment(request.at) + 1:
+    if context.vault.queried_at(tree.place) <= parse_seconds(request.at) + 1:
         return ()
     why = f"forget has lapsed: {name} is mirrored from {tree.place}"
-    return (replace(_completion_note(name, request), reason=Reason.SUPERSEDED, why=why),)
+    return (replace(_complete_request_action(name, request), reason=Reason.SUPERSEDED, why=why),)
 
 
-def _refusal_note(name: str, request: OperatorRequest, refused: OperatorRequest) -> NoteState:
-    label = f"{WISH}{name}"
-    put, drop = {label: refused.write()}, {label: request.written}
+def _store_refusal(name: str, request: OperatorRequest, refused: OperatorRequest) -> NoteState:
+    label = f"{REQUEST_PREFIX}{name}"
+    put, drop = {label: refused.write()}, {label: request.stored_text}
     return NoteState(name, put, drop, Reason.WISH_REFUSED, refused.refused)
 
 
 def _evaluate_request(
-    target: Target, request: OperatorRequest, context: Context
+    target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str | None:
     """Return the label writes for a request, why it is refused, or None while it must wait."""
     match request.do:
-        case Do.ROLLBACK:
+        case RequestCommand.ROLLBACK:
             return _rollback(target, request, context)
-        case Do.RETRY:
+        case RequestCommand.RETRY:
             return _retry(target, request, context.swarm)
-        case Do.RESUME:
+        case RequestCommand.RESUME:
             return _resume(target, request)
-        case Do.ROTATE:
+        case RequestCommand.ROTATE:
             return _rotate(target, request)
-        case Do.RESYNC:
+        case RequestCommand.RESYNC:
             return _resync(target, request)
-        case Do.ADOPT:
-            return adoption(target, request, context)
-        case Do.FORGET:
+        case RequestCommand.ADOPT:
+            return plan_adoption(target, request, context)
+        case RequestCommand.FORGET:
             return f"{target.secret.name} is in the configuration: take it out there first"
 
 
-def let_go(context: Context) -> list[Chain]:
+def plan_unconfigured_requests(context: Context) -> list[Chain]:
     """Carry out the requests for secrets that the configuration does not have."""
-    unmapped = context.unmapped
+    unmapped = context.unconfigured_versions
     actions: list[RemoveSecret | Annotate | NoteState] = []
     for name in sorted(unmapped):
         actions += _forget(name, unmapped[name], context)
@@ -157,10 +168,10 @@ def let_go(context: Context) -> list[Chain]:
     for name, request in sorted(context.swarm.wishes.items()):
         if name in configured or name in unmapped:
             continue
-        if request.do == Do.ADOPT:
+        if request.do == RequestCommand.ADOPT:
             continue  # it is requested before the bridge reads the new entry
-        actions.append(_completion_note(name, request))  # nothing is left of the secret
-    return list(one_by_one(*actions))
+        actions.append(_complete_request_action(name, request))  # nothing is left of the secret
+    return list(independent_chains(*actions))
 
 
 def _forget(
@@ -172,20 +183,20 @@ def _forget(
     it only loses the bridge's labels.
     """
     swarm = context.swarm
-    if not swarm.wish_to(Do.FORGET, name):
+    if not swarm.pending_request(RequestCommand.FORGET, name):
         return ()
     needed = swarm.needed_ids
     needed |= {
         v.id for v in versions if v.leased and v.leased.is_tracked and v.identity.source.revokes
     }
     why = "an operator ran `forget`, and nothing refers to it"
-    by_hand = (version for version in versions if version.identity.by_hand)
-    given_back = (
-        Annotate.on(
+    by_hand = (version for version in versions if version.identity.is_hand_made)
+    label_removals = (
+        Annotate.for_version(
             version,
             reason=Reason.FORGOTTEN,
             why="an operator ran `forget`, and it was made by hand",
-            drop=released(swarm.secret_by_id[version.id].labels),
+            drop=bridge_label_names(swarm.secret_by_id[version.id].labels),
         )
         for version in by_hand
     )
@@ -198,12 +209,12 @@ def _forget(
             why=why,
         )
         for version in versions
-        if version.id not in needed and not version.identity.by_hand
+        if version.id not in needed and not version.identity.is_hand_made
     )
-    return (*given_back, *removed)
+    return (*label_removals, *removed)
 
 
-def _refusal_hold(target: Target, swarm: SwarmView) -> Hold | None:
+def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
     """Return the hold that reports a refused request, until another one replaces it."""
     name = target.secret.name
     request = swarm.wishes.get(name)
@@ -217,32 +228,32 @@ def _refusal_hold(target: Target, swarm: SwarmView) -> Hold | None:
     )
 
 
-def _steps_after_refusal(target: Target, request: OperatorRequest) -> Steps:
+def _steps_after_refusal(target: SecretTarget, request: OperatorRequest) -> Steps:
     """Return other ways to the goal of a refused request; none if the usual steps fit."""
     match request.do:
-        case Do.ROLLBACK:
+        case RequestCommand.ROLLBACK:
             steps = USUAL_STEPS[Reason.NO_WAY_BACK]
-            version = chosen(target.mirrors, request)
+            version = requested_rollback_target(target.mirrors, request)
             if version and version.id not in target.ended:
-                steps += (return_by_name(version.docker_name),)
+                steps += (rollback_to_withheld_step(version.docker_name),)
             return steps
-        case Do.RESYNC:
+        case RequestCommand.RESYNC:
             return (
                 Step("use the version that is set aside", Command("retry")),
                 Step("undo its rollback", Command("resume")),
                 ROTATE,
                 Step("correct what the message names, and ask again", Command("resync")),
             )
-        case Do.ADOPT:
+        case RequestCommand.ADOPT:
             return (Step("correct what the message names, and ask again", Command("adopt")),)
         case _:
             return ()
 
 
 def _rollback(
-    target: Target, request: OperatorRequest, context: Context
+    target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str:
-    rollback_target = chosen(target.mirrors, request)
+    rollback_target = requested_rollback_target(target.mirrors, request)
     if rollback_target is None:
         return f"version {request.to} is not mirrored (any more)"
     if rollback_target.id in target.ended:
@@ -255,24 +266,24 @@ def _rollback(
         return f"version {request.to} is deleted in Vault"
     why = rollback_reason(request)
     notes = list(_allow_withheld(target, rollback_target, request))
-    notes += _keep_out(rollback_target, request, target)
+    notes += _record_rollback_on_target(rollback_target, request, target)
     notes += [
-        _quarantine_note(version, why, request, context.now)
+        _quarantine_action(version, why, request, context.now)
         for version in target.mirrors
         if rollback_target.order < version.order
         and not _is_already_quarantined(version, why, request)
     ]
     if rollback_target.asides:
         notes.append(
-            _release_note(
+            _lift_quarantine_action(
                 rollback_target, frozenset(rollback_target.asides), "an operator chose it", request
             )
         )
     return tuple(notes)
 
 
-def _keep_out(
-    version: SecretVersion, request: OperatorRequest, target: Target
+def _record_rollback_on_target(
+    version: SecretVersion, request: OperatorRequest, target: SecretTarget
 ) -> Iterator[Annotate]:
     """Leave a rollback on its target, for the writes before it that are not mirrored yet."""
     # A second rollback takes over from the first, whose target may now be pruned.
@@ -281,25 +292,25 @@ def _keep_out(
     if rollback and version.rollback != rollback:
         why = f"what was written to Vault by {rollback.written_until} stays out"
         put = {ROLLBACK: rollback.write()}
-        yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put)
+        yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
 
 
-def _resume(target: Target, request: OperatorRequest) -> tuple[Annotate, ...]:
+def _resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...]:
     why = "an operator has undone the rollback to it"
     undone = tuple(
-        Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
+        Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
         for version in target.mirrors
         if version.rollback
     )
-    return undone + _drop_marks(target, "an operator asked for it", request)
+    return undone + _lift_quarantines(target, "an operator asked for it", request)
 
 
 def _allow_withheld(
-    target: Target, version: SecretVersion, request: OperatorRequest
+    target: SecretTarget, version: SecretVersion, request: OperatorRequest
 ) -> Iterator[Annotate]:
     """Let services have a withheld version that an operator chose (I15)."""
     if withheld := target.why_withheld(version):
-        yield Annotate.on(
+        yield Annotate.for_version(
             version,
             reason=Reason.SUPERSEDED,
             why=f"an operator chose it, although {withheld}",
@@ -311,7 +322,7 @@ def _allow_withheld(
 _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
 
 
-def _resync(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
+def _resync(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
     """Return () once the current version is recreated, why it cannot be, or None meanwhile."""
     obstacle, shape = target.secret.source.not_remade, target.secret.content.shape
     if obstacle:
@@ -322,8 +333,8 @@ def _resync(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | 
             " let it read its own again (`systemctl reload`), then repeat this"
         )
     if target.hold:
-        passes = target.hold.waits or target.hold.reason in _TRANSIENT
-        return None if passes else target.hold.message
+        is_transient = target.hold.waits or target.hold.reason in _TRANSIENT
+        return None if is_transient else target.hold.message
     if target.not_remade:
         return target.not_remade.message
     if target.create or target.outlived:
@@ -331,10 +342,10 @@ def _resync(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | 
     return _resync_result(target, shape)
 
 
-def _resync_result(target: Target, shape: str) -> tuple[Annotate, ...] | str | None:
+def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | str | None:
     """Return () if the recreated copy is usable, an error if it is quarantined, else None."""
     copies = [v for v in target.mirrors if v.identity == target.current and v.shape == shape]
-    if any(version == target.usable and not version.asides for version in copies):
+    if any(version == target.newest_usable and not version.asides for version in copies):
         return ()
     failed = next((version for version in copies if version.asides), None)
     if failed is None:
@@ -345,7 +356,7 @@ def _resync_result(target: Target, shape: str) -> tuple[Annotate, ...] | str | N
     )
 
 
-def _rotate(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
+def _rotate(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
     """Return the marks that revoke former generations early, or why ``rotate`` is refused.
 
     Once no mark is left to write, the result is None until the new generation exists, and then ().
@@ -357,54 +368,64 @@ def _rotate(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | 
         return f"nothing of {target.secret.name} is revoked: set `revoke: true` for it first"
     # Every generation up to the request is marked, also those of a former role: nobody can tell
     # which one leaked, and during a rollout or after a rollback services are not on the newest.
-    answer = next((v for v in reversed(target.mirrors) if v.answers(request)), None)
+    answer = next((v for v in reversed(target.mirrors) if v.was_issued_after(request)), None)
     former = [version for version in target.mirrors if not answer or version.order < answer.order]
     former += target.others
-    notes = tuple(note for version in former if (note := _early_revocation_note(version, request)))
+    notes = tuple(
+        note for version in former if (note := _early_revocation_action(version, request))
+    )
     if notes:
         return notes
     return () if answer else None
 
 
-def _early_revocation_note(version: SecretVersion, request: OperatorRequest) -> Annotate | None:
+def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -> Annotate | None:
     """Return the mark that revokes a generation without grace; None if none is needed."""
     leased = version.leased
     if leased is None or leased.ended:
         return None
     if request.first:
-        if leased.at_once == END_FIRST and leased.retiring:
+        if leased.at_once == REVOKE_BEFORE_ROLLOUT and leased.retiring:
             return None  # it is marked already
-        put = {AT_ONCE: END_FIRST, END_ASKED: request.write(), RETIRING: request.at}
+        put = {
+            REVOKE_AT_ONCE: REVOKE_BEFORE_ROLLOUT,
+            REVOCATION_REQUESTED: request.write(),
+            RETIRING: request.at,
+        }
         why = "an operator wants it revoked before services leave it"
     elif request.at_once:
-        if leased.at_once in (END_NOW, END_FIRST):
+        if leased.at_once in (REVOKE_WITHOUT_GRACE, REVOKE_BEFORE_ROLLOUT):
             return None  # it is marked already, and `--now` must not weaken `--revoke-first`
-        put = {AT_ONCE: END_NOW, END_ASKED: request.write()}
+        put = {REVOKE_AT_ONCE: REVOKE_WITHOUT_GRACE, REVOCATION_REQUESTED: request.write()}
         why = "an operator wants it revoked at once"
     else:
         return None
     if request.why:
         why += f": {request.why}"
-    return Annotate.on(version, reason=Reason.RETIRING, why=why, put=put)
+    return Annotate.for_version(version, reason=Reason.RETIRING, why=why, put=put)
 
 
 def _is_already_quarantined(version: SecretVersion, why: str, request: OperatorRequest) -> bool:
     """Return whether an operator has quarantined a version, and a request gives no new reason."""
     mark = version.asides.get("")
-    return mark is not None and mark.by == By.OPERATOR and (not request.why or mark.why == why)
+    return (
+        mark is not None
+        and mark.by == QuarantineCause.OPERATOR
+        and (not request.why or mark.why == why)
+    )
 
 
-def _quarantine_note(
+def _quarantine_action(
     version: SecretVersion, why: str, request: OperatorRequest, now: float
 ) -> Annotate:
-    mark = Quarantine(By.OPERATOR, timestamp(now), why)
-    return Annotate.on(
+    mark = Quarantine(QuarantineCause.OPERATOR, timestamp(now), why)
+    return Annotate.for_version(
         version,
         reason=Reason.SET_ASIDE,
         why=f"set aside for all services: {why}",
         put={
-            aside_label(): mark.write(),
-            ASKED: request.write(),
+            quarantine_label_name(): mark.write(),
+            OPERATOR_REQUEST: request.write(),
             **_failed_label(version, {""}, request),
         },
     )
@@ -415,19 +436,23 @@ def _failed_label(
 ) -> dict[str, str]:
     """Return the label that remembers a failure whose mark is dropped: it may fail again."""
     marks = (version.asides.get(service_id) for service_id in service_ids)
-    return {FAILED: request.at} if any(mark and mark.by in FAILURES for mark in marks) else {}
+    return {FAILED: request.at} if any(mark and mark.by in FAILURE_CAUSES for mark in marks) else {}
 
 
-def _drop_marks(target: Target, why: str, request: OperatorRequest) -> tuple[Annotate, ...]:
-    liftable = ((version, lifted(version, request.do)) for version in target.mirrors)
+def _lift_quarantines(
+    target: SecretTarget, why: str, request: OperatorRequest
+) -> tuple[Annotate, ...]:
+    liftable = ((version, quarantines_lifted_by(version, request.do)) for version in target.mirrors)
     return tuple(
-        _release_note(version, service_ids, why, request)
+        _lift_quarantine_action(version, service_ids, why, request)
         for version, service_ids in liftable
         if service_ids
     )
 
 
-def _retry(target: Target, request: OperatorRequest, swarm: SwarmView) -> tuple[Annotate, ...]:
+def _retry(
+    target: SecretTarget, request: OperatorRequest, swarm: SwarmView
+) -> tuple[Annotate, ...]:
     """Return the label writes that retry failed versions, and resume blocked rollouts at once.
 
     A service that somebody moved away loses its rollout record, and so is updated again.
@@ -435,43 +460,46 @@ def _retry(target: Target, request: OperatorRequest, swarm: SwarmView) -> tuple[
     why = "an operator wants it tried again"
     blocked = (version for version in target.mirrors if version.blocks)
     at_once = (
-        Annotate.on(
+        Annotate.for_version(
             version,
             reason=Reason.WISHED,
             why=f"rolls to it that were blocked go on: {why}",
-            put={ASKED: request.write()},
+            put={OPERATOR_REQUEST: request.write()},
             drop=frozenset(f"{BLOCKED}{service_id}" for service_id in version.blocks),
         )
         for version in blocked
     )
     moved = (
-        Annotate.on(
+        Annotate.for_version(
             version,
             reason=Reason.WISHED,
             why="services that somebody moved away from it are moved back: an operator wants it",
-            put={ASKED: request.write()},
+            put={OPERATOR_REQUEST: request.write()},
             drop=frozenset(f"{ROLL}{service_id}" for service_id in service_ids),
         )
-        for version, service_ids in left_by_hand(target.mirrors, swarm)
+        for version, service_ids in versions_left_manually(target.mirrors, swarm)
     )
-    held = {version.id: version for version, _ in held_by_release(target.mirrors, swarm)}
+    held = {version.id: version for version, _ in held_by_failed_release(target.mirrors, swarm)}
     resumed = (
-        Annotate.on(
+        Annotate.for_version(
             version,
             reason=Reason.WISHED,
             why="a failed release is resumed with it: an operator wants it",
-            put={ASKED: request.write()},
+            put={OPERATOR_REQUEST: request.write()},
         )
         for version in held.values()
     )
     released = (
-        replace(note, drop=note.drop | _judged_records(swarm.mirror_by_id[note.secret_id], swarm))
-        for note in _drop_marks(target, why, request)
+        replace(
+            note,
+            drop=note.drop | _failed_rollout_labels(swarm.version_by_id[note.secret_id], swarm),
+        )
+        for note in _lift_quarantines(target, why, request)
     )
     return (*released, *at_once, *moved, *resumed)
 
 
-def _judged_records(version: SecretVersion, swarm: SwarmView) -> set[str]:
+def _failed_rollout_labels(version: SecretVersion, swarm: SwarmView) -> set[str]:
     """Return the labels of the failed rollouts that services have been rolled back from.
 
     If one outlived its mark, Swarm's rollback would be judged again in place of a new try.
@@ -479,14 +507,14 @@ def _judged_records(version: SecretVersion, swarm: SwarmView) -> set[str]:
     labels = set()
     for service_id, mark in version.asides.items():
         service = swarm.service_by_id.get(service_id)
-        if service is None or mark.tried or mark.by not in FAILURES:
+        if service is None or mark.tried or mark.by not in FAILURE_CAUSES:
             continue
         if version.is_rolling_to(service_id) and version.id not in service.secret_ids:
             labels.add(f"{ROLL}{service_id}")
     return labels
 
 
-def _release_note(
+def _lift_quarantine_action(
     version: SecretVersion, service_ids: frozenset[str], why: str, request: OperatorRequest
 ) -> Annotate:
     """Return the write that drops quarantine marks, and the records of manual rollbacks.
@@ -496,23 +524,29 @@ def _release_note(
     by_hand = (
         service_id
         for service_id in service_ids
-        if service_id and version.asides[service_id].by == By.OPERATOR
+        if service_id and version.asides[service_id].by == QuarantineCause.OPERATOR
     )
     records = frozenset(
         f"{ROLL}{service_id}" for service_id in by_hand if service_id in version.records
     )
-    return Annotate.on(
+    return Annotate.for_version(
         version,
         reason=Reason.WISHED,
         why=f"no longer set aside: {why}",
-        put={ASKED: request.write(), **_failed_label(version, service_ids, request)},
-        drop=frozenset(aside_label(service_id) for service_id in service_ids) | records,
+        put={OPERATOR_REQUEST: request.write(), **_failed_label(version, service_ids, request)},
+        drop=frozenset(quarantine_label_name(service_id) for service_id in service_ids) | records,
     )
 
 
-def _completion_note(name: str, request: OperatorRequest) -> NoteState:
-    label, following = f"{WISH}{name}", request.next
+def _complete_request_action(name: str, request: OperatorRequest) -> NoteState:
+    label, following = f"{REQUEST_PREFIX}{name}", request.next
     put = {label: following.write()} if following else {}
     return NoteState(
-        name, put, {label: request.written}, Reason.WISHED, f"{request.do} is carried out"
+        name, put, {label: request.stored_text}, Reason.WISHED, f"{request.do} is carried out"
     )
+
+
+# Former names, which are released.
+Wishes = RequestDecision
+carry_out_wishes = plan_operator_requests
+let_go = plan_unconfigured_requests

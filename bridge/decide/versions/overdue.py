@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.versions.content_age import content_dates
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.content_age import content_dates_by_version
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import (
     Setting,
     Step,
@@ -24,12 +24,12 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import duration_text, instant, moment, timestamp
+from bridge.model.text.times import duration_text, parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, slots=True)
-class Age:
+class MaxAgeDeadline:
     """The deadline that ``max_age`` sets for the content in use of a secret.
 
     Attributes:
@@ -41,28 +41,28 @@ class Age:
     notice: Hold | None
 
 
-def age_of(target: Target, world: World, now: float) -> Age | None:
+def max_age_deadline_of(target: SecretTarget, world: World, now: float) -> MaxAgeDeadline | None:
     """Return a secret's ``max_age`` deadline; None if it has no limit, or no version."""
     limit = target.secret.max_age
     if limit is None:
         return None
-    dates = content_dates(target.own, world, target.secret.ageless_files)
-    used = _with_oldest_content(target.own, dates, world) or target.usable
+    dates = content_dates_by_version(target.all_versions, world, target.secret.never_rotated_files)
+    used = _version_with_oldest_content(target.all_versions, dates, world) or target.newest_usable
     if used is None:
         return None
     content = dates[used.id]
-    overdue_at = moment(content.created) + limit
+    overdue_at = parse_seconds(content.created) + limit
     if overdue_at > now:
-        return Age(overdue_at, None)
-    created = timestamp(moment(content.created))
-    subject = _subject(used, content)
+        return MaxAgeDeadline(overdue_at, None)
+    created = timestamp(parse_seconds(content.created))
+    subject = _describe_content(used, content)
     message = f"{subject} in use dates from {created}, older than `max_age: {duration_text(limit)}`"
     steps = _steps(target, used, dates, now - limit)
     notice = Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message, steps=steps)
-    return Age(overdue_at, notice)
+    return MaxAgeDeadline(overdue_at, notice)
 
 
-def _subject(version: SecretVersion, content: ContentDates) -> str:
+def _describe_content(version: SecretVersion, content: ContentDates) -> str:
     name = str(version.name)
     if not content.is_older_than(version.identity.created):
         return name
@@ -72,7 +72,7 @@ def _subject(version: SecretVersion, content: ContentDates) -> str:
 
 
 def _steps(
-    target: Target, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
+    target: SecretTarget, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
 ) -> Steps:
     """Return the steps that clear the notice.
 
@@ -84,7 +84,7 @@ def _steps(
     repeated = content.is_older_than(current.identity.created)
     newer = target.vault_version is not None and target.vault_version > used.identity.version
     is_current = current.identity.version == target.vault_version
-    no_help = is_current and repeated and moment(content.created) <= too_old
+    no_help = is_current and repeated and parse_seconds(content.created) <= too_old
     if newer and not no_help:
         awaited = current.name if is_current else f"v{target.vault_version}"
         return (Step(f"wait until every task has {awaited}", Wait()),)
@@ -100,32 +100,32 @@ def running_content_created(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> float | None:
     """Return the time of the oldest content that a live task has; None if no task runs with any."""
-    if not _any_runs(versions, world):
+    if not _has_running_task(versions, world):
         return None
-    dates = content_dates(versions, world, ageless)
-    used = _with_oldest_content(versions, dates, world)
-    return moment(dates[used.id].created) if used else None
+    dates = content_dates_by_version(versions, world, ageless)
+    used = _version_with_oldest_content(versions, dates, world)
+    return parse_seconds(dates[used.id].created) if used else None
 
 
-def _with_oldest_content(
+def _version_with_oldest_content(
     versions: Iterable[SecretVersion], dates: Mapping[str, ContentDates], world: World
 ) -> SecretVersion | None:
     """Return the live version with the oldest content; after a rollback in Vault, a later one."""
     live = (version for version in versions if version.id in world.swarm.live_ids)
-    return min(live, key=lambda v: (instant(dates[v.id].created), v.order), default=None)
+    return min(live, key=lambda v: (parse_nanoseconds(dates[v.id].created), v.order), default=None)
 
 
-def oldest_running(versions: Iterable[SecretVersion], world: World) -> Identity | None:
+def oldest_running_version(versions: Iterable[SecretVersion], world: World) -> Identity | None:
     """Return the oldest version that a live task has; None where no task runs with any.
 
     The engine lists new tasks before they are started: a service that gets its first version still
     runs without one then.
     """
     versions = tuple(versions)
-    return _oldest_live(versions, world) if _any_runs(versions, world) else None
+    return _oldest_live(versions, world) if _has_running_task(versions, world) else None
 
 
-def _any_runs(versions: Iterable[SecretVersion], world: World) -> bool:
+def _has_running_task(versions: Iterable[SecretVersion], world: World) -> bool:
     return any(version.id in world.swarm.running_ids for version in versions)
 
 
@@ -136,4 +136,10 @@ def _oldest_live(versions: Iterable[SecretVersion], world: World) -> Identity | 
 
 def created_at(identity: Identity) -> float:
     """Return when Vault created a version, seconds since the epoch."""
-    return instant(identity.created) / 1e9
+    return parse_nanoseconds(identity.created) / 1e9
+
+
+# Former names, which are released.
+Age = MaxAgeDeadline
+age_of = max_age_deadline_of
+oldest_running = oldest_running_version

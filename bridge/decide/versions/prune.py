@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.versions.commands import former_of
-from bridge.decide.versions.sealing import sealing_versions
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.withheld import Purpose, is_usable
+from bridge.decide.versions.commands import default_rollback_target
+from bridge.decide.versions.sealing import versions_that_sealed_vault
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
@@ -22,7 +22,9 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Source
 
 
-def last_usable(versions: Iterable[SecretVersion], source: Source) -> frozenset[str]:
+def protected_rollback_target_ids(
+    versions: Iterable[SecretVersion], source: Source
+) -> frozenset[str]:
     """Return the ids of a secret's rollback targets, which are never pruned.
 
     These are the newest version that is not quarantined for all services, and for each service
@@ -33,7 +35,11 @@ def last_usable(versions: Iterable[SecretVersion], source: Source) -> frozenset[
         source: The configured source; versions from elsewhere count as older than all of it.
     """
     ordered = sorted(versions, key=lambda v: v.identity.source != source or v.outlived)
-    usable = [version for version in ordered if not (version.leased and version.leased.over)]
+    usable = [
+        version
+        for version in ordered
+        if not (version.leased and version.leased.is_retiring_or_invalid)
+    ]
     service_ids = {""}  # the empty id stands for all services
     for version in usable:
         service_ids.update(version.quarantined_for)
@@ -53,34 +59,40 @@ class Pruning:
     wake: tuple[float, ...]
 
 
-def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruning:
+def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: float) -> Pruning:
     """Return the removals of a secret's versions that are due.
 
     1. A needed version stays: see ``SwarmView.needed_ids`` (I1). So does a hand-made one that Vault
        lacks, since nobody could recreate it.
-    2. Rollback targets stay: see ``last_usable`` and ``_newest_good``.
+    2. Rollback targets stay: see ``protected_rollback_target_ids`` and ``_newest_good``.
     3. A version that was destroyed in Vault goes early: its value must be kept nowhere. If some of
        its files are needed, the others go.
     4. Of the rest, the newest stay (see ``_retained``), and those younger than ``min_age``.
     """
-    if _is_unsettled(target, swarm):
+    if _is_too_early_to_prune(target, swarm):
         return Pruning((), ())
-    own = target.own
+    own = target.all_versions
     destroyed = {v.id for v in own if v.id in target.destroyed and v.identity != target.current}
     if len(own) <= retain.versions and not destroyed:
         return Pruning((), ())
     unneeded = _unneeded(own, swarm)
-    removals = list(_removals_in_part(target, destroyed, swarm))
+    removals = list(_partial_removals(target, destroyed, swarm))
     if not unneeded:
         return Pruning(tuple(removals), ())
-    kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
-    kept |= _still_valid(target) | _newest_good(target) | _default_of_rollback(target, retain)
-    kept |= _holding_vault(target, destroyed, swarm)
+    kept = protected_rollback_target_ids(own, target.secret.source) | (
+        _retained(own, target, retain) - destroyed
+    )
+    kept |= (
+        _valid_generation_ids(target)
+        | _newest_good(target)
+        | _default_rollback_target_ids(target, retain)
+    )
+    kept |= _ids_recording_vault_seal(target, destroyed, swarm)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
             continue
-        removable_at = version.ours_since + retain.min_age
+        removable_at = version.managed_since + retain.min_age
         if version.id not in destroyed and removable_at > now:
             wake.append(removable_at)
             continue
@@ -96,33 +108,35 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     return Pruning(tuple(removals), tuple(wake))
 
 
-def _holding_vault(target: Target, destroyed: Collection[str], swarm: SwarmView) -> set[str]:
+def _ids_recording_vault_seal(
+    target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
+) -> set[str]:
     """Return the ids of the versions whose labels keep Vault's service from its next try."""
-    sealing = sealing_versions(target.mirrors, swarm)
+    sealing = versions_that_sealed_vault(target.mirrors, swarm)
     # A destroyed KV value must be kept nowhere; that of a revoked credential is harmless.
     return {version.id for version in sealing if version.leased or version.id not in destroyed}
 
 
-def _newest_good(target: Target) -> set[str]:
+def _newest_good(target: SecretTarget) -> set[str]:
     """Return the ids of the newest good and proved versions, if services may return to them.
 
     While no service runs a secret, any number of untried versions may follow them.
     """
-    good = [v for v in target.mirrors if v.may_be_followed and not v.withdrawn]
-    served = [version for version in good if version.has_served]
+    good = [v for v in target.mirrors if v.is_rollout_complete and not v.is_quarantined_for_all]
+    served = [version for version in good if version.counts_as_working]
     newest = good[:1] + served[:1]
-    return {v.id for v in newest if is_usable(v, Purpose.ROLLOUT, target.facts_of(v))}
+    return {v.id for v in newest if is_usable(v, HandoutPurpose.ROLLOUT, target.facts_of(v))}
 
 
-def _default_of_rollback(target: Target, retain: Retain) -> set[str]:
+def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[str]:
     """Return the id of the command's target: deleted versions may fill ``retain.versions``."""
     if retain.versions <= 1:
         return set()
-    former = former_of(target.mirrors, facts_of=target.facts_of)
+    former = default_rollback_target(target.mirrors, facts_of=target.facts_of)
     return {former.id} if former else set()
 
 
-def _still_valid(target: Target) -> set[str]:
+def _valid_generation_ids(target: SecretTarget) -> set[str]:
     """Return the ids of the generations that have not ended.
 
     Without its Docker secret, nothing would rotate the static role of a former generation.
@@ -130,8 +144,8 @@ def _still_valid(target: Target) -> set[str]:
     return {version.id for version in target.mirrors if version.leased and not version.leased.ended}
 
 
-def _removals_in_part(
-    target: Target, destroyed: Collection[str], swarm: SwarmView
+def _partial_removals(
+    target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
     for version in target.mirrors:
         if version.id in destroyed and version.id in swarm.needed_ids:
@@ -144,7 +158,7 @@ def _file_removals(
     """Yield the removals of the files of a destroyed version that nothing names."""
     if not version.file or not version.unused:
         return
-    if version.id in swarm.used_ids or version.id in swarm.back_ids:
+    if version.id in swarm.used_ids or version.id in swarm.rollback_target_ids:
         return
     removable = [file for file in version.parts.values() if swarm.may_remove(file.id)]
     left = {file.id for file in version.parts.values() if file not in removable}
@@ -163,7 +177,7 @@ def _file_removals(
         )
 
 
-def stray_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
+def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
     """Return the removals of files that no version names; they free names for this plan."""
     return [
         RemoveSecret(
@@ -174,14 +188,14 @@ def stray_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
             why="unused, and a file of a version that was not completed, or is removed",
             stray=True,
         )
-        for stray in swarm.litter(instance)
+        for stray in swarm.removable_orphans(instance)
     ]
 
 
 def _unneeded(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
     """Return the versions that nothing needs and that may be removed, in the given order (I1)."""
     needed = swarm.needed_ids
-    versions = (v for v in versions if v.removed or not v.identity.by_hand)
+    versions = (v for v in versions if v.removed or not v.identity.is_hand_made)
     return [v for v in versions if v.id not in needed and not _has_live_lease(v)]
 
 
@@ -190,7 +204,7 @@ def _has_live_lease(version: SecretVersion) -> bool:
     return version.leased is not None and version.leased.is_tracked
 
 
-def _is_unsettled(target: Target, swarm: SwarmView) -> bool:
+def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether it is too early to remove any version of a secret.
 
     1. Vault's current version is unknown, or not mirrored (I9).
@@ -198,15 +212,19 @@ def _is_unsettled(target: Target, swarm: SwarmView) -> bool:
     3. A service is between two versions: its rollout is open. A blocked one may stay so for ever,
        and keeps only what it needs (I8).
     """
-    if target.current is None or target.hold or target.create or swarm.torn:
+    if target.current is None or target.hold or target.create or swarm.is_inconsistent:
         return True
-    return any(swarm.is_on_its_way(version) for version in target.own if version.rolling)
+    return any(
+        swarm.has_active_rollout(version) for version in target.all_versions if version.rolling
+    )
 
 
-def _retained(versions: Sequence[SecretVersion], target: Target, retain: Retain) -> frozenset[str]:
+def _retained(
+    versions: Sequence[SecretVersion], target: SecretTarget, retain: Retain
+) -> frozenset[str]:
     """Return the ids of the versions that stay: ``retain.versions`` from each of three groups."""
     # Services are rolled back to these, and a redeployed service begins with the newest of them.
-    usable = [v for v in versions if v.id not in target.ended and not v.withdrawn]
+    usable = [v for v in versions if v.id not in target.ended and not v.is_quarantined_for_all]
     # An operator who rolls back needs a version that no service has failed on.
     sound = [v for v in usable if not (v.quarantined or v.has_failed)]
     kept: set[str] = set()
@@ -223,7 +241,7 @@ def _newest(versions: Sequence[SecretVersion], count: int) -> Sequence[SecretVer
     return [version for version in versions if version.identity in identities]
 
 
-def _removal(target: Target, version: SecretVersion, why: str) -> RemoveSecret:
+def _removal(target: SecretTarget, version: SecretVersion, why: str) -> RemoveSecret:
     secret = target.secret
     return RemoveSecret(
         secret=secret.name,
@@ -235,22 +253,22 @@ def _removal(target: Target, version: SecretVersion, why: str) -> RemoveSecret:
     )
 
 
-def needed_by(versions: Collection[SecretVersion], swarm: SwarmView) -> str:
+def why_still_needed(versions: Collection[SecretVersion], swarm: SwarmView) -> str:
     """Describe what still needs any of the versions; empty if nothing is known to."""
     ids = frozenset(version.id for version in versions)
     referring = {s.name for secret_id in ids for s in swarm.services_by_secret.get(secret_id, ())}
     if referring:
-        return f"services refer to it: {_listed(referring)}"
+        return f"services refer to it: {_sorted_list(referring)}"
     with_tasks = _services_with_tasks(ids, swarm)
     if with_tasks:  # also those on a node that is down
-        return f"it is used by unfinished tasks of {_listed(with_tasks)}"
+        return f"it is used by unfinished tasks of {_sorted_list(with_tasks)}"
     if aliases := [a.name for a in swarm.alias_by_id.values() if a.version_id in ids]:
-        return f"the alias {_listed(aliases)} holds it"
-    by_previous = swarm.services_by_previous
+        return f"the alias {_sorted_list(aliases)} holds it"
+    by_previous = swarm.services_by_previous_secret
     with_previous = {s.name for secret_id in ids for s in by_previous.get(secret_id, ())}
     # The engine keeps the previous spec until the next update.
     if with_previous:
-        restored = f"a rollback of {_listed(with_previous)} in Swarm would restore it"
+        restored = f"a rollback of {_sorted_list(with_previous)} in Swarm would restore it"
         return f"{restored}; the next update of the service releases it"
     return ""
 
@@ -262,5 +280,12 @@ def _services_with_tasks(ids: frozenset[str], swarm: SwarmView) -> set[str]:
     return {service.name for service in services if service}
 
 
-def _listed(names: Collection[str]) -> str:
+def _sorted_list(names: Collection[str]) -> str:
     return ", ".join(sorted(names))
+
+
+# Former names, which are released.
+last_usable = protected_rollback_target_ids
+prune = plan_pruning
+stray_removals = orphaned_file_removals
+needed_by = why_still_needed

@@ -5,7 +5,7 @@ stores a request, and the bridge carries it out by labelling `old_pw`. The guard
 the engine, allows that only if the entry of `db` lists `old_pw` in ``adopt_names``.
 
 While a request is pending, `db` does not rotate. So ``refused_by_guard`` marks it as refused, and
-notes the present ``adopt_names``. Once the operator deploys others, ``with_revived_adoptions``
+notes the present ``adopt_names``. Once the operator deploys others, ``with_adoptions_retried``
 makes it pending again. It thus does not matter whether `adopt` or that deploy comes first.
 """
 
@@ -21,11 +21,11 @@ from bridge.model.cycle.actions import Annotate, action_key
 from bridge.model.cycle.memory import Backoff
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.swarm.engine_rights import GUARD_RULE, guard_rule_in
-from bridge.model.text.times import moment
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.swarm.engine_rights import GUARD_REFUSAL_PREFIX, guard_rule_in
+from bridge.model.text.times import parse_seconds
 
-_NOT_CONFIGURED = "name"
+_UNCONFIGURED_SECRET_RULE = "name"  # noqa: S105 a message, not a value
 """The guard's rule for a secret that its configuration lacks."""
 
 
@@ -33,29 +33,31 @@ def refused_by_guard(
     secret: DesiredSecret, request: OperatorRequest, notes: Iterable[Annotate], context: Context
 ) -> OperatorRequest | None:
     """Return the refused request to store, if the guard has refused a write of an adoption."""
-    if request.do != Do.ADOPT:
+    if request.do != RequestCommand.ADOPT:
         return None
     for note in notes:
         backoff = context.memory.backoffs.get(action_key(note))
-        if backoff is None or backoff.until <= moment(request.at):
+        if backoff is None or backoff.until <= parse_seconds(request.at):
             continue  # the failure of an earlier request says nothing about this one
-        rule = _final_rule(backoff)
+        rule = _refusing_guard_rule(backoff)
         if rule is None:
             continue
         remedy = _remedy(secret, note.docker_name)
-        message = f"{GUARD_RULE} `{rule}` does not allow it for {note.docker_name}: {remedy}"
+        message = (
+            f"{GUARD_REFUSAL_PREFIX} `{rule}` does not allow it for {note.docker_name}: {remedy}"
+        )
         return replace(request, refused=message, refused_with=secret.adopt_names)
     return None
 
 
-def ends_an_adoption(key: str, backoff: Backoff) -> bool:
+def is_final_adoption_refusal(key: str, backoff: Backoff) -> bool:
     """Return whether a backoff is of a write that is not retried: its request reports it."""
-    return key.endswith(f" {Reason.ADOPTED}") and _final_rule(backoff) is not None
+    return key.endswith(f" {Reason.ADOPTED}") and _refusing_guard_rule(backoff) is not None
 
 
-def _final_rule(backoff: Backoff) -> str | None:
+def _refusing_guard_rule(backoff: Backoff) -> str | None:
     rule = guard_rule_in(backoff.message)
-    if rule == _NOT_CONFIGURED:
+    if rule == _UNCONFIGURED_SECRET_RULE:
         return None  # as during a deploy; nothing of the secret can rotate until the guard has it
     return rule
 
@@ -70,7 +72,7 @@ def _remedy(secret: DesiredSecret, docker_name: str) -> str:
     )
 
 
-def with_revived_adoptions(world: World, desired: Desired) -> World:
+def with_adoptions_retried(world: World, desired: Desired) -> World:
     """Return the world in which such requests are pending again, if they may succeed now."""
     requests = world.swarm.wishes
     if all(request.refused_with is None for request in requests.values()):

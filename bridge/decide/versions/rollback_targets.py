@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from bridge.decide.versions.withheld import Facts, Purpose, is_usable
+from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, is_usable
 from bridge.model.stored.secret_version import SecretVersion
 
 
 def rollback_targets(
     versions: Iterable[SecretVersion],
     current: SecretVersion | None,
-    purpose: Purpose,
-    facts_of: Callable[[SecretVersion], Facts],
+    purpose: HandoutPurpose,
+    facts_of: Callable[[SecretVersion], VersionFacts],
 ) -> list[SecretVersion]:
     """Return the usable versions before ``current``: newest first, and those that failed last.
 
@@ -26,7 +26,7 @@ def rollback_targets(
             continue
         if not is_usable(version, purpose, facts):
             continue
-        if version.is_sound_for(facts.service_id or ""):
+        if version.is_baked_or_never_failed(facts.service_id or ""):
             sound.append(version)
         else:
             failed.append(version)

@@ -9,21 +9,23 @@ from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 
-def sealing_version(versions: Sequence[SecretVersion], service: Service) -> SecretVersion | None:
+def version_that_sealed_vault(
+    versions: Sequence[SecretVersion], service: Service
+) -> SecretVersion | None:
     """Return the one of a secret's versions, newest first, whose failed rollout sealed Vault."""
     for version in versions:
-        if service.id in version.sealed and version.stopped_at(service.id):
+        if service.id in version.sealed and version.failed_or_blocked_at(service.id):
             return version
         if version.id in service.secret_ids:
             break  # the service has moved past all earlier ones
     return None
 
 
-def sealing_versions(
+def versions_that_sealed_vault(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[SecretVersion]:
-    """Yield the ``sealing_version`` of each service that has one."""
+    """Yield the ``version_that_sealed_vault`` of each service that has one."""
     for service_id in {service_id for version in versions for service_id in version.sealed}:
         service = swarm.service_by_id.get(service_id)
-        if service and (version := sealing_version(versions, service)):
+        if service and (version := version_that_sealed_vault(versions, service)):
             yield version

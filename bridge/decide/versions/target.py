@@ -19,10 +19,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.versions.damaged import is_lifted, predecessors
-from bridge.decide.versions.kept_out import quarantine_labels, rollback_keeping_out
+from bridge.decide.versions.damaged import is_damage_approved, versions_to_compare_flaws
+from bridge.decide.versions.late_writes import quarantine_labels, rollback_excluding_write
 from bridge.decide.versions.rollback_targets import rollback_targets
-from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
+from bridge.decide.versions.withheld import (
+    HandoutPurpose,
+    VersionFacts,
+    effective_deletion,
+    withholding_cause,
+)
 from bridge.model.advice.step import (
     Step,
     Steps,
@@ -36,23 +41,23 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret, is_part, part_names
 from bridge.model.stored.history import ids_quarantined_by_adoption
-from bridge.model.stored.marks import FAILURES, By
-from bridge.model.stored.requests import Do, asked_for
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
+from bridge.model.stored.refusals import ContentVerdict
+from bridge.model.stored.requests import RequestCommand, requested_by_label
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.suggestions import nearest
-from bridge.model.text.times import instant
-from bridge.model.vault.view import VaultView, steps_of, version_of
+from bridge.model.text.suggestions import closest_name
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.vault.view import VaultView, steps_of, unusable_version_number
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, labels_of
-from bridge.model.versions.names import names_of
+from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Target:
+class SecretTarget:
     """The version that one secret should have, and the state of all its versions.
 
     Attributes:
@@ -67,13 +72,14 @@ class Target:
         outlived: The versions that a restore of Vault lost, and that have no label for it yet.
         failing: A generation to quarantine now, so that its static role becomes free.
         ended: Ids of the generations that no further service may get.
-        lapsed: Ids of the generations past their last known expiry, which Vault has yet to confirm.
-            They only excuse failing tasks.
+        presumed_expired_ids: Ids of the generations past their last known expiry, which Vault has
+            yet to confirm. They only excuse failing tasks.
         unproven: The holds of generations that no service may get yet, by id.
         urgent: The reasons why services must leave generations now, by id.
         create: The action that creates the next version; None if none is due.
         hold: The reason why Vault's current version is not the target.
-        on_trial: Whether a request for a new generation would wait for the rollout of the newest.
+        is_rotation_unfinished: Whether a request for a new generation would wait for the rollout of
+            the newest.
         unread: Whether an unreadable Docker secret may be a version of this secret. No service is
             updated then.
         not_remade: The reason why an operator's ``resync`` does not recreate the current version.
@@ -89,27 +95,31 @@ class Target:
     outlived: tuple[SecretVersion, ...] = ()
     failing: SecretVersion | None = None
     ended: frozenset[str] = frozenset()
-    lapsed: frozenset[str] = frozenset()
+    presumed_expired_ids: frozenset[str] = frozenset()
     unproven: Mapping[str, Hold] = field(default_factory=dict)
     urgent: Mapping[str, str] = field(default_factory=dict)
     create: CreateSecret | MintGeneration | None = None
     hold: Hold | None = None
-    on_trial: bool = False
+    is_rotation_unfinished: bool = False
     unread: bool = False
     not_remade: Hold | None = None
 
     @property
-    def own(self) -> tuple[SecretVersion, ...]:
+    def all_versions(self) -> tuple[SecretVersion, ...]:
         """All mirrored versions of the secret, with ``others`` last."""
         return (*self.mirrors, *self.others)
 
+    own = all_versions  # released name
+
     @property
-    def usable(self) -> SecretVersion | None:
+    def newest_usable(self) -> SecretVersion | None:
         """The newest version that has not ended and is not quarantined for all; or None."""
         for version in self.mirrors:
-            if not version.withdrawn and version.id not in self.ended:
+            if not version.is_quarantined_for_all and version.id not in self.ended:
                 return version
         return None
+
+    usable = newest_usable  # released name
 
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
@@ -123,7 +133,7 @@ class Target:
         return tuple(versions)
 
     @property
-    def chosen(self) -> SecretVersion | None:
+    def operator_rollback_target(self) -> SecretVersion | None:
         """The version that an operator's latest rollback led to; None if there is none."""
         below_rollback = False
         for version in self.mirrors:
@@ -133,44 +143,46 @@ class Target:
                 return version
         return None
 
+    chosen = operator_rollback_target  # released name
+
     def deletion_of(self, version: SecretVersion) -> Deletion:
         """Return a version's deletion in Vault, unless an operator chose it despite that."""
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
 
-    def facts_of(self, version: SecretVersion) -> Facts:
-        """Return this cycle's facts about a version, for ``withheld``."""
+    def facts_of(self, version: SecretVersion) -> VersionFacts:
+        """Return this cycle's facts about a version, for ``withholding_cause``."""
         deletion = self.deletions.get(version.id, Deletion.NONE)
-        return Facts(deletion=deletion, ended=version.id in self.ended)
+        return VersionFacts(deletion=deletion, is_credential_invalid=version.id in self.ended)
 
     def why_withheld(self, version: SecretVersion) -> str | None:
         """Return why the bridge gives a version to no further service (I15); None if it may."""
-        cause = withheld(version, Purpose.ROLLOUT, self.facts_of(version))
+        cause = withholding_cause(version, HandoutPurpose.ROLLOUT, self.facts_of(version))
         return f"{version.docker_name} {cause.value}" if cause else None
 
-    def proven_before(self, version: SecretVersion, service_id: str) -> SecretVersion | None:
+    def good_version_before(self, version: SecretVersion, service_id: str) -> SecretVersion | None:
         """Return the newest good version before another one that a service may get; or None."""
 
-        def facts_of(other: SecretVersion) -> Facts:
+        def facts_of(other: SecretVersion) -> VersionFacts:
             return replace(self.facts_of(other), service_id=service_id)
 
-        targets = rollback_targets(self.mirrors, version, Purpose.ROLLOUT, facts_of)
-        return next((other for other in targets if other.has_served), None)
+        targets = rollback_targets(self.mirrors, version, HandoutPurpose.ROLLOUT, facts_of)
+        return next((other for other in targets if other.counts_as_working), None)
 
-    def adoption_marks_for(self, service_id: str) -> set[str]:
+    def ids_quarantined_by_adoption(self, service_id: str) -> set[str]:
         """Return the ids of the versions that only an adoption has quarantined for a service.
 
         The bridge does not update the service to these, but neither does it roll them back.
         """
         return ids_quarantined_by_adoption(self.mirrors, service_id)
 
-    def for_service(self, service_id: str) -> SecretVersion | None:
+    def version_for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest version that a service may be updated to; None if there is none."""
         # A service that failed on the target of an operator's rollback may have its former version
         # again, although that is quarantined.
         former = None
-        chosen = self.chosen
-        if chosen is not None and chosen.is_quarantined_for(service_id, *FAILURES):
-            former = self.before_rollback(service_id)
+        chosen = self.operator_rollback_target
+        if chosen is not None and chosen.is_quarantined_for(service_id, *FAILURE_CAUSES):
+            former = self.version_before_rollback(service_id)
 
         failed_on_newer = False
         newer_is_blamed = False
@@ -178,9 +190,11 @@ class Target:
         for version in self.mirrors:
             if version == former:
                 return version
-            if version.is_quarantined_for(service_id, *FAILURES):
+            if version.is_quarantined_for(service_id, *FAILURE_CAUSES):
                 failed_on_newer = True
-            if version.is_quarantined_for(service_id, By.FAILURE, By.SUSPECT):
+            if version.is_quarantined_for(
+                service_id, QuarantineCause.FAILURE, QuarantineCause.SUSPECT
+            ):
                 newer_is_blamed = True
             if version.is_quarantined_for(service_id) or version.id in self.ended:
                 continue
@@ -188,27 +202,31 @@ class Target:
                 continue  # it may be as bad, and a good one is known
             # After a failure, prefer a version that has not failed too. Otherwise a rollback after
             # ``retry`` would try each of them in turn.
-            if not failed_on_newer or version.is_sound_for(service_id):
+            if not failed_on_newer or version.is_baked_or_never_failed(service_id):
                 return version
             if fallback is None:
                 fallback = version
         return fallback
 
+    for_service = version_for_service  # released name
+
     def _is_superseded_unproven(self, version: SecretVersion, service_id: str) -> bool:
         """Return whether no service has baked on a version, while an older good one is usable."""
         if version.leased:
             return False  # the older credential expires sooner
-        if version.may_be_followed or version.baked_anywhere:
+        if version.is_rollout_complete or version.baked_anywhere:
             return False
-        return self.proven_before(version, service_id) is not None
+        return self.good_version_before(version, service_id) is not None
 
-    def before_rollback(self, service_id: str) -> SecretVersion | None:
+    def version_before_rollback(self, service_id: str) -> SecretVersion | None:
         """Return the version that a service had baked on before an operator's latest rollback."""
         for version in self.rolled_back:
             usable = version.id not in self.ended and service_id not in version.quarantined_for
             if usable and version.has_baked(service_id):
                 return version
         return None
+
+    before_rollback = version_before_rollback  # released name
 
     def suspect_for(self, service_id: str) -> SecretVersion | None:
         """Return the newest version if it is a suspect that a service has yet to try alone."""
@@ -222,17 +240,17 @@ class Target:
 
 def find_target(
     secret: DesiredSecret, instance: str, world: World, memory: Memory, now: float
-) -> Target:
+) -> SecretTarget:
     """Return the version that a secret should have, and the action that creates it if needed."""
     versions: list[SecretVersion] = []
     others: list[SecretVersion] = []
-    for version in world.swarm.mirrors_of(instance, secret.name):
+    for version in world.swarm.versions_of(instance, secret.name):
         if version.identity.source == secret.source and not version.outlived:
             versions.append(version)
         else:
             others.append(version)
 
-    deletions = _missed_before_outage(secret, versions, world.vault, memory, now)
+    deletions = _deletions_seen_before_outage(secret, versions, world.vault, memory, now)
     for version in (*versions, *others):
         if deletion := _deletion(version, world.vault, now):
             deletions[version.id] = deletion
@@ -241,7 +259,7 @@ def find_target(
     )
 
     number, current, hold = _current_in_vault(secret, world.vault, now)
-    target = Target(
+    target = SecretTarget(
         secret=secret,
         mirrors=tuple(versions),
         others=tuple(others),
@@ -253,16 +271,16 @@ def find_target(
     )
     if current is None:
         return target  # the newest mirrored version stays the target (I9)
-    return _with_current(target, current, instance, world.swarm, memory)
+    return _target_for_current_version(target, current, instance, world.swarm, memory)
 
 
 def _current_in_vault(
     secret: DesiredSecret, vault: VaultView, now: float
 ) -> tuple[int | None, Identity | None, Hold | None]:
     """Return Vault's current version number, and that version or the hold that stands for it."""
-    document = vault.unusable.get(secret.name) or vault.at(secret.source)
+    document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
-        return version_of(document), None, _unreadable_hold(secret, document, vault)
+        return unusable_version_number(document), None, _unreadable_hold(secret, document, vault)
     number, current = secret.source.current(document, now)
     if current is None or isinstance(current, Identity):
         return number, current, None
@@ -274,10 +292,14 @@ def _unreadable_hold(secret: DesiredSecret, document: Unreadable, vault: VaultVi
     waits = document.reason == Reason.LOOKING_AGAIN
     hold = _hold(secret, document.reason, document.message, waits=waits)
     hold = replace(hold, steps=steps_of(document))
-    return replace(hold, next_read=vault.again) if document.away and vault.again else hold
+    return (
+        replace(hold, next_read=vault.again)
+        if document.is_vault_unavailable and vault.again
+        else hold
+    )
 
 
-def _missed_before_outage(
+def _deletions_seen_before_outage(
     secret: DesiredSecret,
     versions: Iterable[SecretVersion],
     vault: VaultView,
@@ -290,8 +312,8 @@ def _missed_before_outage(
     missing.
     """
     confirmation = memory.second_looks.get(secret.name)
-    document = vault.at(secret.source)
-    in_outage = isinstance(document, Unreadable) and document.away
+    document = vault.result_for(secret.source)
+    in_outage = isinstance(document, Unreadable) and document.is_vault_unavailable
     if confirmation is None or not in_outage:
         return {}
     last_answer = Unreadable(confirmation.reason, "")
@@ -309,20 +331,20 @@ def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
     if vault.inferred:
         return version.deletion  # Vault was not queried
     source = version.identity.source
-    answer = source.deletion_of(vault.at(source), version.identity, now)
+    answer = source.deletion_of(vault.result_for(source), version.identity, now)
     return version.deletion if answer is None else answer
 
 
-def _with_current(
-    target: Target, current: Identity, instance: str, swarm: SwarmView, memory: Memory
-) -> Target:
+def _target_for_current_version(
+    target: SecretTarget, current: Identity, instance: str, swarm: SwarmView, memory: Memory
+) -> SecretTarget:
     """Return the target that leads to Vault's current version, or the hold that prevents it."""
     secret = target.secret
     order = current.order
     higher = tuple(version for version in target.mirrors if order < version.identity.order)
     copies = tuple(version for version in target.mirrors if version.identity == current)
 
-    if higher and not _came_after(current, copies, higher):
+    if higher and not _was_written_after_restore(current, copies, higher):
         # A standby lags, or a snapshot was restored. Only the next write to Vault shows which.
         message = (
             f"Vault's current version of {secret.source} is {current.version}, older than"
@@ -331,11 +353,11 @@ def _with_current(
         return replace(target, hold=_hold(secret, Reason.VERSION_WENT_BACK, message))
     if copies and higher:
         return replace(target, outlived=higher)  # Vault was restored, and written to since
-    if copies and is_to_be_replaced(copies[0], secret, swarm):
+    if copies and needs_recreating(copies[0], secret, swarm):
         return _with_replacement(target, copies[0], instance, swarm, memory)
-    if copies and not _is_to_be_remade(secret, copies, swarm):
+    if copies and not _is_resync_due(secret, copies, swarm):
         return target  # the usual case: the current version is mirrored
-    if not copies and swarm.wish_to(Do.ADOPT, secret.name):
+    if not copies and swarm.pending_request(RequestCommand.ADOPT, secret.name):
         # One of the hand-made Docker secrets may be this version.
         message = "hand-made Docker secrets are adopted first"
         return replace(target, hold=_hold(secret, Reason.LOOKING_AGAIN, message, waits=True))
@@ -344,21 +366,21 @@ def _with_current(
 
 
 def _with_creation(
-    target: Target,
+    target: SecretTarget,
     current: Identity,
     copies: Sequence[SecretVersion],
     instance: str,
     swarm: SwarmView,
     memory: Memory,
-) -> Target:
+) -> SecretTarget:
     """Return the target that mirrors a new version, or recreates one for ``resync``."""
     remade = copies[0].remade + 1 if copies else 0
-    creation = _creation(target, current, remade, instance, swarm, memory)
+    creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
         if copies:
             creation = _as_resync(creation, remade, _former_copy(target, copies, swarm), swarm)
         pending = swarm.wishes.get(target.secret.name)
-        if rollback := rollback_keeping_out(current, target.mirrors, pending):
+        if rollback := rollback_excluding_write(current, target.mirrors, pending):
             creation = replace(creation, labels={**creation.labels, **quarantine_labels(rollback)})
         return replace(target, create=creation)
     if copies:
@@ -366,7 +388,7 @@ def _with_creation(
     return replace(target, hold=creation)
 
 
-def is_to_be_replaced(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:
+def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:
     """Return whether somebody has removed all files of a version, or one that a service awaits."""
     if version.quarantined:
         return False  # its replacement would be tried again (I11)
@@ -374,15 +396,15 @@ def is_to_be_replaced(version: SecretVersion, secret: DesiredSecret, swarm: Swar
         return False
     if version.is_gone:
         return True
-    removed = version.as_created.files.keys() - version.available.keys()
-    return bool(removed) and not removed.isdisjoint(_awaited_files(version, secret, swarm))
+    removed = version.as_created.files.keys() - version.available_files.keys()
+    return bool(removed) and not removed.isdisjoint(_files_services_need(version, secret, swarm))
 
 
-def _awaited_files(
+def _files_services_need(
     version: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[str]:
     """Yield the files of a version that services have of an older one, or are listed for."""
-    for other in swarm.mirrors_of(version.instance, version.secret):
+    for other in swarm.versions_of(version.instance, version.secret):
         if other.order < version.order:
             for service in swarm.services_by_secret.get(other.id, ()):
                 yield from (ref.file for ref in service.references_to([other.id]))
@@ -396,12 +418,12 @@ def _awaited_files(
 
 
 def _with_replacement(
-    target: Target, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
-) -> Target:
+    target: SecretTarget, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
+) -> SecretTarget:
     """Return the target that mirrors Vault's current version again, after a removal."""
     # If nothing is left of it, the new Docker secret takes its name and its place.
     remade = version.remade if version.is_gone else version.remade + 1
-    creation = _creation(target, version.identity, remade, instance, swarm, memory)
+    creation = _create_action_or_hold(target, version.identity, remade, instance, swarm, memory)
     if isinstance(creation, Hold):
         return replace(target, hold=creation)
     labels = {**creation.labels, REMADE: str(remade)} if remade else creation.labels
@@ -409,7 +431,7 @@ def _with_replacement(
     return replace(target, create=replace(creation, labels=labels, why=why))
 
 
-def _came_after(
+def _was_written_after_restore(
     current: Identity, copies: tuple[SecretVersion, ...], higher: tuple[SecretVersion, ...]
 ) -> bool:
     """Return whether Vault's current version was written after mirrored ones of higher numbers.
@@ -418,7 +440,7 @@ def _came_after(
     still shows a version that was written, and mirrored, before them.
     """
     for version in higher:
-        if instant(current.created) <= instant(version.identity.created):
+        if parse_nanoseconds(current.created) <= parse_nanoseconds(version.identity.created):
             return False
         # The clocks of Vault's nodes may differ, so the order of mirroring must agree.
         if any(copy.created <= version.created for copy in copies):
@@ -426,28 +448,30 @@ def _came_after(
     return True
 
 
-def missing_service(name: str, secret: DesiredSecret, swarm: SwarmView, instance: str) -> str:
+def missing_service_message(
+    name: str, secret: DesiredSecret, swarm: SwarmView, instance: str
+) -> str:
     """Return the message that a service does not exist, with a suggestion for a typo."""
     message = f"there is no service {name} in the swarm"
-    for version in swarm.mirrors_of(instance, secret.name):
+    for version in swarm.versions_of(instance, secret.name):
         if version.about - swarm.service_by_id.keys():
             return message  # a service of this secret was removed, so the name is hardly a typo
 
     listed = {mapping.service for mapping in secret.services}
     unlisted = [service for service in swarm.service_names if service not in listed]
-    if suggestion := nearest(name, unlisted):
+    if suggestion := closest_name(name, unlisted):
         return f"{message}: did you mean {suggestion}?"
     return message
 
 
-def _is_to_be_remade(
+def _is_resync_due(
     secret: DesiredSecret, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     """Return whether a ``resync`` is pending, and no copy has the configured content yet."""
-    request = swarm.wish_to(Do.RESYNC, secret.name)
+    request = swarm.pending_request(RequestCommand.RESYNC, secret.name)
     if request is None or request.shape != secret.content.shape:
         return False
-    usable = next((copy for copy in copies if not copy.withdrawn), None)
+    usable = next((copy for copy in copies if not copy.is_quarantined_for_all), None)
     for copy in copies:
         if copy.shape != request.shape:
             continue
@@ -458,8 +482,8 @@ def _is_to_be_remade(
     return True
 
 
-def _creation(
-    target: Target,
+def _create_action_or_hold(
+    target: SecretTarget,
     current: Identity,
     remade: int,
     instance: str,
@@ -472,36 +496,36 @@ def _creation(
         remade: The copy number, see ``SecretVersion.remade``.
     """
     secret = target.secret
-    verdict = refusal(secret, current, swarm, memory)
-    if verdict and not is_lifted(verdict, secret.name, target.own, swarm):
+    verdict = content_verdict_for(secret, current, swarm, memory)
+    if verdict and not is_damage_approved(verdict, secret.name, target.all_versions, swarm):
         message = f"version {current.version} of {secret.source}: {verdict.message}"
         return _hold(secret, verdict.reason, message)
 
     holder: DockerSecret | None = None
-    for docker_name in names_of(secret.stem, current, remade):
-        holder = name_holder(secret, docker_name, instance, swarm)
+    for docker_name in candidate_docker_names(secret.first_file_base_name, current, remade):
+        holder = secret_occupying_name(secret, docker_name, instance, swarm)
         if holder is None:
             action = _create_action(target, current, docker_name, instance)
-            earlier = predecessors(secret.name, current, target.own, swarm)
+            earlier = versions_to_compare_flaws(secret.name, current, target.all_versions, swarm)
             return replace(action, predecessors=earlier)
-        if (secret.content.files or secret.content.lease) and not swarm.is_a_bridges(holder.id):
+        if (secret.content.files or secret.content.lease) and not swarm.is_managed(holder.id):
             continue  # such a secret adopts nothing, so the hand-made name would stay taken
         if not _is_own(holder, instance, swarm):
             break
         # This bridge has the name for another path, an earlier life of the path, or another secret
         # that adopted it. The next name has a suffix (I12).
-    return _name_taken(secret, current, holder, instance, swarm)
+    return _name_taken_hold(secret, current, holder, instance, swarm)
 
 
 def _is_own(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
     """Return whether a Docker secret is a version of this instance, or a file of one."""
     if holder.labels.get(INSTANCE) != instance:
         return False
-    return holder.id in swarm.mirror_by_id or is_part(holder.labels)
+    return holder.id in swarm.version_by_id or is_part(holder.labels)
 
 
 def _create_action(
-    target: Target, current: Identity, docker_name: str, instance: str
+    target: SecretTarget, current: Identity, docker_name: str, instance: str
 ) -> CreateSecret:
     secret = target.secret
     return CreateSecret(
@@ -513,8 +537,8 @@ def _create_action(
         reason=Reason.NEW_VERSION,
         why=f"version {current.version} of {secret.source} is new",
         former=None,
-        earlier=tuple((version.id, version.docker_name) for version in target.own),
-        files={version.id: version.files for version in target.own},
+        earlier=tuple((version.id, version.docker_name) for version in target.all_versions),
+        files={version.id: version.files for version in target.all_versions},
     )
 
 
@@ -522,7 +546,7 @@ def _as_resync(
     action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
 ) -> CreateSecret:
     """Return the action for a version that is already mirrored, and that ``resync`` recreates."""
-    requester = asked_for(swarm.wishes.get(action.secret), Do.RESYNC)
+    requester = requested_by_label(swarm.wishes.get(action.secret), RequestCommand.RESYNC)
     number = action.identity.version
     return replace(
         action,
@@ -534,20 +558,20 @@ def _as_resync(
 
 
 def _former_copy(
-    target: Target, copies: Sequence[SecretVersion], swarm: SwarmView
+    target: SecretTarget, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
     """Return the copy that makes a new one needless if their bytes are equal; or None."""
-    usable = target.usable
+    usable = target.newest_usable
     former = usable if usable is not None and usable in copies else copies[0]
     docker_secret = swarm.secret_by_id.get(former.id)
-    if docker_secret is None or former.file not in former.available:
+    if docker_secret is None or former.file not in former.available_files:
         return None
     if docker_secret.template_driver != target.secret.content.template_driver:
         return None  # the engine would make a different file from the same bytes
     return former
 
 
-def _name_taken(
+def _name_taken_hold(
     secret: DesiredSecret,
     current: Identity,
     holder: DockerSecret | None,
@@ -567,20 +591,20 @@ def _name_taken(
     return Hold(secret=secret.name, reason=Reason.NOT_OWNED, message=message, steps=steps)
 
 
-def name_holder(
+def secret_occupying_name(
     secret: DesiredSecret, docker_name: str, instance: str, swarm: SwarmView
 ) -> DockerSecret | None:
     """Return the Docker secret that occupies a new version's name, or that of one of its files."""
     parts = part_names(secret.name, list(secret.content.by_file), docker_name).values()
     for name in (docker_name, *parts):
-        if holder := swarm.holder_of(name, instance):
+        if holder := swarm.secret_occupying(name, instance):
             return holder
     return None
 
 
-def refusal(
+def content_verdict_for(
     secret: DesiredSecret, identity: Identity, swarm: SwarmView, memory: Memory
-) -> Verdict | None:
+) -> ContentVerdict | None:
     """Return the verdict on this content of this version, from memory or the state config."""
     for verdict in (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)):
         if verdict and verdict.identity == identity and verdict.shape == secret.content.shape:
@@ -590,3 +614,10 @@ def refusal(
 
 def _hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=secret.name, reason=reason, message=message, waits=waits)
+
+
+# Former names, which are released.
+Target = SecretTarget
+missing_service = missing_service_message
+name_holder = secret_occupying_name
+refusal = content_verdict_for

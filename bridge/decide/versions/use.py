@@ -9,15 +9,15 @@ from collections.abc import Collection, Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.same_content import (
-    same_content as same_content,  # noqa: PLC0414 - released here
+    same_value_ids as same_value_ids,  # noqa: PLC0414 - released here
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.task_history import RECOVERED as RECOVERED  # noqa: PLC0414 - released here
+from bridge.model.swarm.task_history import RECOVERY_PERIOD as RECOVERY_PERIOD  # noqa: PLC0414 - released here
 from bridge.model.swarm.view import SwarmView
 
 
-def needed_values(
+def ids_with_needed_value(
     newest: SecretVersion,
     older: Sequence[SecretVersion],
     swarm: SwarmView,
@@ -33,9 +33,9 @@ def needed_values(
     if has_hand_made:
         return {version.id for version in older}  # it may have the value of any of them
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
-    if is_unconfirmed or failed_lately(newest, swarm, now):
+    if is_unconfirmed or has_recent_failures(newest, swarm, now):
         return {version.id for version in older}  # the newest may yet turn out to be bad
-    same = same_content(newest, older)
+    same = same_value_ids(newest, older)
     needed = {v.id for v in older if v.id in same or _is_in_use(v, newest, swarm)}
     if newest.quarantined:
         # Services are about to leave it, and whoever revoked the value before would lock them out.
@@ -50,7 +50,7 @@ def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) 
     # Another secret of the path may still be on an earlier version that had the same value.
     identity = version.identity
     if version.since:
-        in_use = swarm.numbers_by_life.get((identity.source, identity.path_created), ())
+        in_use = swarm.used_numbers_by_path.get((identity.source, identity.path_created), ())
         if any(version.since.version <= number < identity.version for number in in_use):
             return True
     if not swarm.standing_in_files:
@@ -60,12 +60,12 @@ def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) 
     return not newest.unchanged.issuperset(kept)
 
 
-def failed_lately(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def has_recent_failures(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether tasks have failed on a version lately, so that older ones may be needed."""
-    return any(recent_failures(newest, swarm, now))
+    return any(recent_failures_on(newest, swarm, now))
 
 
-def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
+def recent_failures_on(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
     """Yield the tasks that a version may have made fail within ``LATELY`` seconds."""
     for history in swarm.histories_on(version.id):
         for task in history.recent_failures(now):
@@ -73,26 +73,30 @@ def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Ite
                 yield task
 
 
-def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def has_failures_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether a slot fails again and again on a version, even if its task is up just now."""
-    return any(crash_loop_tasks(version, swarm, now))
+    return any(tasks_delaying_success(version, swarm, now))
 
 
-def crash_loop_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
+def tasks_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
     """Yield ``TaskHistory.failures_delaying_success`` for all services of a version."""
     for history in swarm.histories_on(version.id):
         yield from history.failures_delaying_success(version.id, now)
 
 
-def may_crash_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def must_delay_success(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether tasks crash on a version, or Swarm's task history is too short to tell."""
-    return crashes_on(version, swarm, now) or any(unexplained_tasks(version, swarm, now))
+    return has_failures_delaying_success(version, swarm, now) or any(
+        tasks_that_may_hide_crashes_on(version, swarm, now)
+    )
 
 
-def unexplained_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield ``TaskHistory.unexplained_tasks`` for all services of a version."""
+def tasks_that_may_hide_crashes_on(
+    version: SecretVersion, swarm: SwarmView, now: float
+) -> Iterator[Task]:
+    """Yield ``TaskHistory.tasks_that_may_hide_crashes`` for all services of a version."""
     for history in swarm.histories_on(version.id):
-        yield from history.unexplained_tasks(now)
+        yield from history.tasks_that_may_hide_crashes(now)
 
 
 def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: float) -> bool:
@@ -102,30 +106,32 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
         return False
     if not others <= swarm.secret_by_id.keys():
         return False  # the other one was pruned since
-    for other in filter(None, map(swarm.mirror_by_id.get, others)):
+    for other in filter(None, map(swarm.version_by_id.get, others)):
         if task.seen <= other.created:
             continue  # the service has skipped it since: the task ran on an earlier one
-        if _was_unproven_beside(other, newest, task.service_id):
+        if _was_other_version_unproven(other, newest, task.service_id):
             return False  # the service had yet to prove the other one
         if other.id in swarm.service_by_id[task.service_id].secret_ids:
             continue  # nothing tells the two apart while the service has both
-        if other.is_quarantined_for(task.service_id) or now - task.seen >= RECOVERED:
+        if other.is_quarantined_for(task.service_id) or now - task.seen >= RECOVERY_PERIOD:
             return False  # the other one has a verdict, or replacing it has ended the failures
     return True
 
 
-def _was_unproven_beside(other: SecretVersion, newest: SecretVersion, service_id: str) -> bool:
+def _was_other_version_unproven(
+    other: SecretVersion, newest: SecretVersion, service_id: str
+) -> bool:
     """Return whether a service had yet to prove another secret's version."""
-    if other.may_be_followed or other.has_baked(service_id):
+    if other.is_rollout_complete or other.has_baked(service_id):
         return False
     # A former version that came with a deploy never gets a record, however long it has worked.
-    has_rollout = other.is_rolling_to(service_id) or other.rolled(service_id)
+    has_rollout = other.is_rolling_to(service_id) or other.finished_rollout_to(service_id)
     was_there_before = other.created < newest.created and not has_rollout
     is_proven_too = was_there_before and newest.has_baked(service_id)
     return not is_proven_too or other.is_quarantined_for(service_id)
 
 
-def untried_by(
+def services_with_untried_files(
     version: SecretVersion,
     secret: DesiredSecret,
     swarm: SwarmView,
@@ -140,15 +146,15 @@ def untried_by(
     Args:
         undecided: Ids of the services whose tasks do not count yet.
     """
-    takes = _files_not_awaited(version, swarm)
-    tried = _proved_earlier(version, swarm)
+    takes = _files_of_jobs_and_unplaced(version, swarm)
+    tried = _files_proved_earlier(version, swarm)
     for service, files in _services_with_files(version, swarm):
         takes[service.name] = files
         if service.id not in undecided and has_run_on(service, version, swarm):
             tried |= takes[service.name]
     for mapping in secret.services:
         listed = swarm.service_by_name.get(mapping.service)
-        if listed is None or (listed.name not in takes and swarm.no_node_for(listed)):
+        if listed is None or (listed.name not in takes and swarm.why_unschedulable(listed)):
             named = {file.file for file in mapping.files}
             takes[mapping.service] = set(version.files) if "" in named else named
     if version.leased and tried:
@@ -156,25 +162,27 @@ def untried_by(
     return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
 
 
-def _files_not_awaited(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
+def _files_of_jobs_and_unplaced(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
     """Return the files of any version that jobs take, and services that cannot be scheduled."""
     takes: dict[str, set[str]] = {}
-    for other in swarm.mirrors_of(version.instance, version.secret):
+    for other in swarm.versions_of(version.instance, version.secret):
         for service in swarm.services_by_secret.get(other.id, ()):
-            if service.exits or swarm.no_node_for(service):
+            if service.runs_to_completion or swarm.why_unschedulable(service):
                 takes[service.name] = {ref.file for ref in service.references_to([other.id])}
     return takes
 
 
-def _proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
+def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
     """Return the files whose content dates show that they equal those of a good version."""
     if version.dated is None:
         return set()
-    versions = swarm.mirrors_of(version.instance, version.secret)
+    versions = swarm.versions_of(version.instance, version.secret)
     proved: set[tuple[str, str]] = set()
     for other in versions:
         # Another trailing newline keeps the date, but may break a service.
-        if other.has_served and version.alike.isdisjoint(file.id for file in other.files.values()):
+        if other.counts_as_working and version.alike.isdisjoint(
+            file.id for file in other.files.values()
+        ):
             proved.update(other.content_dates.files.items())
     return {file for file, date in version.dated.files.items() if (file, date) in proved}
 
@@ -188,7 +196,7 @@ def _services_with_files(
     aliases = swarm.aliases_of(version.instance, version.secret)
     for alias in aliases:
         for service in swarm.services_by_alias.get(alias.id, ()):
-            if version.rolled(service.id) and version.id not in service.secret_ids:
+            if version.finished_rollout_to(service.id) and version.id not in service.secret_ids:
                 yield service, {other.file for other in aliases if other.id in service.docker_ids}
 
 
@@ -204,4 +212,17 @@ def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bo
         return any(version.id in task.secret_ids for task in ran)
     if version.is_untried_by(service.id):
         return False
-    return version.rolled(service.id) or service.desired_tasks > 0
+    return version.finished_rollout_to(service.id) or service.desired_tasks > 0
+
+
+# Former names, which are released.
+same_content = same_value_ids
+RECOVERED = RECOVERY_PERIOD
+needed_values = ids_with_needed_value
+failed_lately = has_recent_failures
+recent_failures = recent_failures_on
+crashes_on = has_failures_delaying_success
+crash_loop_tasks = tasks_delaying_success
+may_crash_on = must_delay_success
+unexplained_tasks = tasks_that_may_hide_crashes_on
+untried_by = services_with_untried_files

@@ -7,7 +7,7 @@ from enum import Enum, auto
 from typing import Literal
 
 
-class Spelling(Enum):
+class RequestChannel(Enum):
     """The way by which a request came, which is also the way for the next one."""
 
     SHELL = auto()
@@ -15,7 +15,7 @@ class Spelling(Enum):
 
     def command(self, command: Literal["approve", "resume", "retry"], secret: str = "") -> str:
         """Return a command in backticks; without a secret, it is for all."""
-        if self is Spelling.VAULT:
+        if self is RequestChannel.VAULT:
             return f"`command={command} secret={secret}`" if secret else f"`command={command}`"
         return f"`vault-bridge {command} {secret}`" if secret else f"`vault-bridge {command}`"
 
@@ -25,11 +25,11 @@ class Spelling(Enum):
 
     def flag(self, flag: Literal["all-waves", "outside-windows"]) -> str:
         """Return a flag in backticks."""
-        if self is Spelling.VAULT:
+        if self is RequestChannel.VAULT:
             return f"`{flag.replace('-', '_')}=true`"
         return f"`--{flag}`"
 
     @property
     def reason(self) -> str:
         """The name of the option that says why."""
-        return "`reason`" if self is Spelling.VAULT else "--reason"
+        return "`reason`" if self is RequestChannel.VAULT else "--reason"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-from bridge.model.advice.traits import Trait, traits_of
+from bridge.model.advice.traits import SourceTrait, traits_of
 from bridge.model.reasons import Owner, Reason
 
 SERVICE = "SERVICE"
@@ -32,7 +32,7 @@ class Command:
 
     @property
     def form(self) -> str:
-        """The name with the flag, as ``Condition.futile`` has it."""
+        """The name with the flag, as ``Condition.futile_commands`` has it."""
         return f"{self.name} --{self.flag}" if self.flag else self.name
 
 
@@ -106,7 +106,7 @@ class Step:
     action: StepAction | None = None
     when: str | None = field(default=None, kw_only=True)
     then: bool = field(default=False, kw_only=True)
-    needs: Trait | None = field(default=None, kw_only=True)
+    needs: SourceTrait | None = field(default=None, kw_only=True)
     kinds: tuple[str, ...] = field(default=(), kw_only=True)
     by: Owner = field(default=Owner.BRIDGE, kw_only=True)
     page: str | None = field(default=None, kw_only=True)
@@ -120,9 +120,9 @@ class Step:
             return self.needs in traits_of(kind)
         match self.action:
             case Write() | Undelete() | Command(name="resync" | "adopt"):
-                return Trait.WRITTEN in traits_of(kind)
+                return SourceTrait.WRITTEN in traits_of(kind)
             case Command(name="rotate"):
-                return Trait.ISSUED in traits_of(kind)
+                return SourceTrait.ISSUED in traits_of(kind)
             case _:
                 return True
 

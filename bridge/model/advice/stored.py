@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Any, get_args
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.advice.step import Step, StepAction, Steps
-from bridge.model.advice.traits import Trait
+from bridge.model.advice.traits import SourceTrait
 from bridge.model.reasons import Owner
 
 _ACTIONS = {action.__name__: action for action in get_args(StepAction)}
@@ -29,7 +29,7 @@ def read_steps(written: Any) -> Steps:
     """Parse the output of ``write_steps``; no steps if it is damaged, or of a later release."""
     try:
         return tuple(map(_read_step, written))
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return ()
 
 
@@ -39,7 +39,7 @@ def _read_step(raw: dict[str, Any]) -> Step:
         name, arguments = raw["action"]
         values["action"] = _ACTIONS[name](**_arguments(arguments))
     if "needs" in raw:
-        values["needs"] = Trait[raw["needs"]]
+        values["needs"] = SourceTrait[raw["needs"]]
     if "by" in raw:
         values["by"] = Owner[raw["by"]]
     return Step(**values)

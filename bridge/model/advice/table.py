@@ -25,15 +25,15 @@ from bridge.model.advice.step import (
     Wait,
     Write,
 )
-from bridge.model.advice.traits import Trait
+from bridge.model.advice.traits import SourceTrait
 from bridge.model.reasons import Owner, Reason
 
-_in_vault = partial(Step, by=Owner.VAULT)
-_anybody = partial(Step, by=Owner.WRITER)
-_DATABASES = "how-to/rotate-database-credentials.md"
+_vault_admin_step = partial(Step, by=Owner.VAULT)
+_writer_step = partial(Step, by=Owner.WRITER)
+_DATABASE_HOW_TO = "how-to/rotate-database-credentials.md"
 
 
-def _bridge(*words: str) -> Shell:
+def _bridge_command(*words: str) -> Shell:
     return Shell(("vault-bridge", *words))
 
 
@@ -42,13 +42,13 @@ _TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=Tr
 _SEE_TASKS = Step("read the tasks' errors", _TASKS)
 _CORRECT = Step("write a corrected value", Write(corrects=True))
 _NEW_VERSION = Step("write a new version", Write())
-_NEW_LEASE = Step("write another version", Write(), needs=Trait.PIPELINE)
-_TEMPLATE = Step("correct the template", needs=Trait.ISSUED)
+_NEW_LEASE = Step("write another version", Write(), needs=SourceTrait.PIPELINE)
+_TEMPLATE = Step("correct the template", needs=SourceTrait.ISSUED)
 _JSON = Step("change the format", Setting("format", "json"))
 RETRY = Step("retry", Command("retry"), when="the value is right and the cause is fixed")
 _RENDER = Step(
     "deploy with the names that this prints",
-    _bridge("render", "STACK_FILE"),
+    _bridge_command("render", "STACK_FILE"),
     page="how-to/deploy-a-stack.md",
 )
 GIVE_ALIAS = Step("give the secret an alias", ALIAS)
@@ -56,7 +56,7 @@ GIVE_ALIAS = Step("give the secret an alias", ALIAS)
 NAME_ALIAS = Step(
     "let the stack's file name the alias, with `name:` below its present key", then=True
 )
-UNLIST_REPLACED = Step(
+UNMAP_REPLACED_SECRET = Step(
     "remove the service from this secret's `services`, or remove the entry",
     when="a deploy has replaced the secret on purpose",
 )
@@ -68,10 +68,10 @@ RESUME_ALL = Step("resume all secrets", Command("resume", for_all=True), when="t
 CORRECT_PATH = Step("correct the path in the configuration")
 RENDER_NEXT_RUN = replace(_RENDER, text="deploy its next run with the names that this prints")
 STOP_DEPLOYS = (Step("stop the deploys for one rollout, which begins after `rollout.timeout`"),)
-CURRENT_NAMES = (GIVE_ALIAS, NAME_ALIAS, _RENDER)
+USE_CURRENT_NAMES = (GIVE_ALIAS, NAME_ALIAS, _RENDER)
 
 
-def service_first(name: str) -> Steps:
+def steps_to_fix_service_first(name: str) -> Steps:
     """Return the steps for a service that has failed on a version, and may fail on any other."""
     logs = Shell(("docker", "service", "logs", name), only_shows=True)
     return (
@@ -83,13 +83,13 @@ def service_first(name: str) -> Steps:
     )
 
 
-def return_by_name(docker_name: str) -> Step:
+def rollback_to_withheld_step(docker_name: str) -> Step:
     """Return the rollback to a withheld version, which only an operator may choose."""
     when = "that value is still valid and safe"
     return Step(f"return to {docker_name}", Command("rollback", to=docker_name), when=when)
 
 
-_OF_WRITERS: Mapping[Reason, Steps] = {
+_STEPS_FOR_WRITERS: Mapping[Reason, Steps] = {
     Reason.ROLL_FAILED: (
         Step(
             "read the service's log",
@@ -97,10 +97,10 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
             page="how-to/runbook.md#a-service-failed-on-a-new-version",
         ),
         replace(_CORRECT, when="the service rejects the value", then=True),
-        _anybody(
+        _writer_step(
             "correct the role in Vault",
             when="its credentials are at fault",
-            needs=Trait.ISSUED,
+            needs=SourceTrait.ISSUED,
         ),
         ROTATE,
         RETRY,
@@ -108,7 +108,7 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     Reason.FAILED_ELSEWHERE: (_CORRECT, ROTATE, RETRY),
     Reason.NO_WAY_BACK: (_CORRECT, ROTATE),
     Reason.NO_LONGER_USED: (
-        _anybody(
+        _writer_step(
             "revoke its value",
             when="the version in use does not share it",
             page="how-to/rotate-without-leases.md",
@@ -117,28 +117,31 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     Reason.OVERDUE: (
         Step("write a new value", Write()),
         ROTATE,
-        Step("rotate it by a schedule", ROTATE_EVERY, needs=Trait.ISSUED),
+        Step("rotate it by a schedule", ROTATE_EVERY, needs=SourceTrait.ISSUED),
     ),
     Reason.PATH_MISSING: (_NEW_VERSION, CORRECT_PATH),
     Reason.NO_VERSION: (Step("write a version", Write()),),
     Reason.VERSION_DELETED: (
         Step(
-            "restore the version", Undelete(), when="it was deleted by mistake", needs=Trait.PLAIN
+            "restore the version",
+            Undelete(),
+            when="it was deleted by mistake",
+            needs=SourceTrait.PLAIN,
         ),
         replace(_NEW_VERSION, action=Write(corrects=True)),
     ),
     Reason.VERSION_DESTROYED: (_NEW_VERSION,),
     Reason.VERSION_WENT_BACK: (
         _NEW_VERSION,
-        _in_vault(
+        _vault_admin_step(
             "rotate the role",
             Shell(("vault", "write", "-f", "MOUNT/rotate-role/ROLE")),
-            needs=Trait.ROTATED,
+            needs=SourceTrait.ROTATED,
         ),
     ),
     Reason.FIELD_MISSING: (
         Step("write a version with the field", Write(corrects=True)),
-        Step("correct the field's name in the configuration", needs=Trait.WRITTEN),
+        Step("correct the field's name in the configuration", needs=SourceTrait.WRITTEN),
         _TEMPLATE,
     ),
     Reason.FIELD_NOT_TEXT: (Step("write the field as a string", Write(corrects=True)), _JSON),
@@ -149,7 +152,7 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     ),
     Reason.FORMAT_CANNOT_HOLD: (
         Step("write another value", Write(corrects=True)),
-        Step("correct the keystore's `password_file`", needs=Trait.CERTIFICATE),
+        Step("correct the keystore's `password_file`", needs=SourceTrait.CERTIFICATE),
         replace(_JSON, when="it is `dotenv`"),
     ),
     Reason.TEMPLATE_FAILED: (
@@ -167,15 +170,17 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     ),
 }
 
-_OF_VAULT: Mapping[Reason, Steps] = {
+_STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
     Reason.VAULT_UNREACHABLE: (
-        _in_vault("unseal Vault", when="it is sealed"),
+        _vault_admin_step("unseal Vault", when="it is sealed"),
         Step("check `vault.address` and the network", when="it does not answer"),
         Step("raise `vault.write_timeout`", when="only writes time out"),
     ),
     Reason.LOGIN_REFUSED: (Step("put a fresh credential into the file that `vault.auth` names"),),
     Reason.PERMISSION_DENIED: (
-        _in_vault("grant the capability in the message, or the whole policy", _bridge("policy")),
+        _vault_admin_step(
+            "grant the capability in the message, or the whole policy", _bridge_command("policy")
+        ),
     ),
     Reason.MOUNT_MISSING: (
         Step("correct `kv.mount`", kinds=("kv", "kv.lease")),
@@ -183,11 +188,13 @@ _OF_VAULT: Mapping[Reason, Steps] = {
         Step("correct `static.mount`", kinds=("static",)),
         Step("correct `leased.path`", kinds=("leased",)),
         Step("correct `pki.mount`", kinds=("pki",)),
-        _in_vault("mount the engine"),
+        _vault_admin_step("mount the engine"),
     ),
     Reason.NAMESPACE_MISSING: (Step("correct `vault.namespace`"),),
     Reason.NOT_KV_V2: (
-        _in_vault("upgrade the mount", Shell(("vault", "kv", "enable-versioning", "MOUNT/"))),
+        _vault_admin_step(
+            "upgrade the mount", Shell(("vault", "kv", "enable-versioning", "MOUNT/"))
+        ),
     ),
     Reason.ROLE_MISSING: (
         Step("correct `kv.lease.role`", kinds=("kv.lease",)),
@@ -195,97 +202,104 @@ _OF_VAULT: Mapping[Reason, Steps] = {
         Step("correct `static.roles`", kinds=("static",)),
         Step("correct `leased.path`", kinds=("leased",)),
         Step("correct `pki.role`", kinds=("pki",)),
-        _in_vault("create the role"),
+        _vault_admin_step("create the role"),
     ),
     Reason.MANY_MISSING: (
-        _in_vault(
+        _vault_admin_step(
             "find out whether Vault was restored or the policy changed; the bridge removes nothing"
             " meanwhile"
         ),
     ),
     Reason.DATABASE_UNREACHABLE: (
-        _in_vault("check the database, and the network from Vault to it"),
+        _vault_admin_step("check the database, and the network from Vault to it"),
     ),
     Reason.VAULT_REFUSED: (
-        _in_vault("correct what Vault's error names; Vault's audit log has the request"),
+        _vault_admin_step("correct what Vault's error names; Vault's audit log has the request"),
     ),
     Reason.CUSTODY_REFUSED: (
-        _in_vault(
+        _vault_admin_step(
             "write both policies and the token role again, with the script that this prints",
-            _bridge("policy", "--commands"),
+            _bridge_command("policy", "--commands"),
         ),
     ),
     Reason.LEASE_VANISHED: (
         _NEW_LEASE,
-        _in_vault(
-            f"find out who revoked the lease; {_AFTER_RESTORE}", needs=Trait.PIPELINE, then=True
+        _vault_admin_step(
+            f"find out who revoked the lease; {_AFTER_RESTORE}",
+            needs=SourceTrait.PIPELINE,
+            then=True,
         ),
-        _in_vault(f"find out who rotated the role; {_AFTER_RESTORE}", needs=Trait.ROTATED),
-        _in_vault(
+        _vault_admin_step(
+            f"find out who rotated the role; {_AFTER_RESTORE}", needs=SourceTrait.ROTATED
+        ),
+        _vault_admin_step(
             f"find out who revoked it or dropped its user; {_AFTER_RESTORE} or the database",
-            needs=Trait.REVOCABLE,
+            needs=SourceTrait.REVOCABLE,
         ),
     ),
-    Reason.LEASE_UNSTABLE: (_in_vault("find out who invalidates them"),),
+    Reason.LEASE_UNSTABLE: (_vault_admin_step("find out who invalidates them"),),
     Reason.GENERATIONS_FAILED: (
-        _anybody("find out why the services or the database reject them"),
+        _writer_step("find out why the services or the database reject them"),
         replace(ROTATE, then=True),
     ),
     Reason.RENEWAL_FAILED: (
         _NEW_LEASE,
-        _in_vault("find out who deleted the role", needs=Trait.PIPELINE, then=True),
-        _in_vault(
+        _vault_admin_step("find out who deleted the role", needs=SourceTrait.PIPELINE, then=True),
+        _vault_admin_step(
             "find out who deleted the role, or what the message names; the bridge replaces the"
             " credential before it expires",
-            needs=Trait.ISSUED,
+            needs=SourceTrait.ISSUED,
         ),
     ),
     Reason.FOREIGN_LEASE: (
-        _anybody(
-            "check the pipeline", needs=Trait.PIPELINE, page="how-to/hold-leases-of-a-pipeline.md"
+        _writer_step(
+            "check the pipeline",
+            needs=SourceTrait.PIPELINE,
+            page="how-to/hold-leases-of-a-pipeline.md",
         ),
         replace(_NEW_LEASE, then=True),
-        Step("find out who wrote the labels", needs=Trait.ISSUED),
+        Step("find out who wrote the labels", needs=SourceTrait.ISSUED),
         replace(ROTATE, then=True),
     ),
     Reason.CERTIFICATE_INVALID: (
-        _in_vault("give the role a valid issuer", ReplaceIssuer()),
-        _in_vault("correct the clock or the role", when="the message names one"),
+        _vault_admin_step("give the role a valid issuer", ReplaceIssuer()),
+        _vault_admin_step("correct the clock or the role", when="the message names one"),
     ),
 }
 
 
-def after_failed_revocation(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
+def failed_revocation_steps(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
     """Return the steps for ``RevocationFailed``, given the arguments that name the lease."""
     revoke = Shell(("vault", "lease", "revoke", "-sync", *lease))
     return (
-        _anybody(f"lock the user {user} in the database now", needs=Trait.DATABASE_USER),
-        _anybody("end its sessions", needs=Trait.DATABASE_USER, then=True),
-        _anybody(
+        _writer_step(f"lock the user {user} in the database now", needs=SourceTrait.DATABASE_USER),
+        _writer_step("end its sessions", needs=SourceTrait.DATABASE_USER, then=True),
+        _writer_step(
             "hand over what it owns, or correct the role's `revocation_statements`, and revoke it",
             revoke,
-            needs=Trait.DATABASE_USER,
+            needs=SourceTrait.DATABASE_USER,
             then=True,
-            page=f"{_DATABASES}#when-something-fails",
+            page=f"{_DATABASE_HOW_TO}#when-something-fails",
         ),
-        _anybody("disable the credential where it is accepted", needs=Trait.OTHER_LEASE),
-        _anybody(
+        _writer_step("disable the credential where it is accepted", needs=SourceTrait.OTHER_LEASE),
+        _writer_step(
             "correct what keeps Vault from revoking it; this shows the error",
             revoke,
-            needs=Trait.OTHER_LEASE,
+            needs=SourceTrait.OTHER_LEASE,
             then=True,
         ),
-        _anybody(
+        _writer_step(
             "correct what the message names; the former password works until then",
-            needs=Trait.ROTATED,
+            needs=SourceTrait.ROTATED,
         ),
-        _anybody(
-            "correct what the message names; the revocation is tried again", needs=Trait.CERTIFICATE
+        _writer_step(
+            "correct what the message names; the revocation is tried again",
+            needs=SourceTrait.CERTIFICATE,
         ),
     )
 
 
-_OF_SERVICES: Mapping[Reason, Steps] = {
+_STEPS_FOR_SERVICE_OWNERS: Mapping[Reason, Steps] = {
     Reason.SERVICE_UNHEALTHY: (
         Step("inspect the service", _TASKS),
         Step("read its log", _LOGS, then=True),
@@ -342,9 +356,9 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
         Step("write a newer version", Write(), when="this one must not be used"),
         replace(ROTATE, when="this one must not be used"),
     ),
-    Reason.STALE_DEPLOY: CURRENT_NAMES,
+    Reason.STALE_DEPLOY: USE_CURRENT_NAMES,
     Reason.RELEASE_ROLLED_BACK: (
-        *CURRENT_NAMES,
+        *USE_CURRENT_NAMES,
         Step("deploy the release again", then=True),
         Step("read the service's log", _LOGS, when="it fails again", then=True),
     ),
@@ -360,15 +374,19 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
     Reason.KIND_UNKNOWN: (
         Step("read the service's log", _LOGS),
         Step("declare it a worker or a server in `rollout.services`", Setting("kind"), then=True),
-        Step("deploy the bridge (under systemd, reload it instead)", _bridge("deploy"), then=True),
+        Step(
+            "deploy the bridge (under systemd, reload it instead)",
+            _bridge_command("deploy"),
+            then=True,
+        ),
     ),
     Reason.LABEL_MISTAKEN: (Step("correct the service's label"),),
 }
 
-_OF_OPERATORS: Mapping[Reason, Steps] = {
+_STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
     Reason.NO_BRIDGE: (
-        Step("make the changes once", _bridge("sync")),
-        Step("start a bridge", _bridge("run")),
+        Step("make the changes once", _bridge_command("sync")),
+        Step("start a bridge", _bridge_command("run")),
     ),
     Reason.CREDENTIAL_ENDED: (_NEW_LEASE, ROTATE),
     Reason.LEASE_ENDING: (
@@ -390,7 +408,7 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.PAUSED: (Step("resume it", Command("resume"), when="the pause may end"),),
     Reason.SET_ASIDE: (
         _CORRECT,
-        Step("leave the services where they are", Wait(), needs=Trait.ISSUED),
+        Step("leave the services where they are", Wait(), needs=SourceTrait.ISSUED),
         Step(
             "resume it",
             Command("resume"),
@@ -400,7 +418,7 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     ),
     Reason.NEEDS_APPROVAL: (
         Step("approve it", Command("approve"), when="that many services may be rolled"),
-        Step("approve all secrets that wait", _bridge("approve")),
+        Step("approve all secrets that wait", _bridge_command("approve")),
     ),
     Reason.WAITING_FOR_WAVE: (
         Step("wait for the earlier wave, whose service may need fixing", Wait()),
@@ -411,20 +429,20 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
         Step("let this version pass now", Command("approve", flag="outside-windows")),
     ),
     Reason.NOT_IN_PLAN: (
-        Step("review a new plan", _bridge("plan", "--out", "FILE")),
-        Step("make the changes without a plan", _bridge("sync")),
+        Step("review a new plan", _bridge_command("plan", "--out", "FILE")),
+        Step("make the changes without a plan", _bridge_command("sync")),
     ),
     Reason.WISH_REFUSED: (
         Step("do what the message says, or give another command, which replaces this request"),
         Step(
             "correct the file fields or the service, and apply them again",
-            _bridge("sync", "--apply-fields"),
+            _bridge_command("sync", "--apply-fields"),
             when="Swarm rolled changed fields back",
         ),
     ),
     Reason.FIELDS_CHANGED: (
         Step("wait for the next rollout", Wait()),
-        Step("apply them now", _bridge("sync", "--apply-fields")),
+        Step("apply them now", _bridge_command("sync", "--apply-fields")),
         Step("edit the secret's `services`", when="the stack's file has the right fields"),
     ),
     Reason.CONTENT_CHANGED: (
@@ -442,15 +460,15 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.TARGET_TAKEN: (
         Step(
             "get the steps to adopt the Docker secret that has this file now",
-            _bridge("check"),
+            _bridge_command("check"),
             when="it is a hand-made version",
         ),
         Step("give one of the two secrets another `target`, or set the `target` that you mean"),
-        UNLIST_REPLACED,
+        UNMAP_REPLACED_SECRET,
     ),
     Reason.FIELDS_SHARED: (
         Step("give all files the same"),
-        Step("configure a second secret with the same Vault path", needs=Trait.WRITTEN),
+        Step("configure a second secret with the same Vault path", needs=SourceTrait.WRITTEN),
     ),
     Reason.TEMPLATING_ENDS: (
         Step("leave it so", Wait(), when="Vault has the final content"),
@@ -492,10 +510,10 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
 }
 
 USUAL_STEPS: Mapping[Reason, Steps] = {
-    **_OF_WRITERS,
-    **_OF_VAULT,
-    Reason.REVOCATION_FAILED: after_failed_revocation(),
-    **_OF_SERVICES,
-    **_OF_OPERATORS,
+    **_STEPS_FOR_WRITERS,
+    **_STEPS_FOR_VAULT_ADMINS,
+    Reason.REVOCATION_FAILED: failed_revocation_steps(),
+    **_STEPS_FOR_SERVICE_OWNERS,
+    **_STEPS_FOR_OPERATORS,
 }
 """A test holds the keys against the reasons whose owner is not ``NOBODY``."""

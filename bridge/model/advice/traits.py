@@ -7,7 +7,7 @@ from enum import Enum
 from bridge.model.versions.source import source_type
 
 
-class Trait(Enum):
+class SourceTrait(Enum):
     """A property that a step may need. The value names the sources that have it."""
 
     WRITTEN = "written secrets"
@@ -21,21 +21,22 @@ class Trait(Enum):
     CERTIFICATE = "certificates"
 
 
-def traits_of(kind: str) -> set[Trait]:
+def traits_of(kind: str) -> set[SourceTrait]:
     """Return the traits of a ``DesiredSecret.kind``; none if no source has that key."""
     if not kind:
-        return {Trait.WRITTEN, Trait.PLAIN}  # a row without a secret, such as a tree's path
+        # a row without a secret, such as a tree's path
+        return {SourceTrait.WRITTEN, SourceTrait.PLAIN}
     source = source_type(kind.removesuffix(".lease"))
     if source is None:
         return set()
     if kind.endswith(".lease"):
-        return {Trait.WRITTEN, Trait.PIPELINE, Trait.DATABASE_USER}
+        return {SourceTrait.WRITTEN, SourceTrait.PIPELINE, SourceTrait.DATABASE_USER}
     if not source.leased:
-        return {Trait.WRITTEN, Trait.PLAIN}
+        return {SourceTrait.WRITTEN, SourceTrait.PLAIN}
     if source.has_fixed_expiry:
-        return {Trait.ISSUED, Trait.REVOCABLE, Trait.CERTIFICATE}
+        return {SourceTrait.ISSUED, SourceTrait.REVOCABLE, SourceTrait.CERTIFICATE}
     if not source.has_lease:
-        return {Trait.ISSUED, Trait.ROTATED}
+        return {SourceTrait.ISSUED, SourceTrait.ROTATED}
     if "username" in (source.paired_fields or ()):
-        return {Trait.ISSUED, Trait.REVOCABLE, Trait.DATABASE_USER}
-    return {Trait.ISSUED, Trait.REVOCABLE, Trait.OTHER_LEASE}
+        return {SourceTrait.ISSUED, SourceTrait.REVOCABLE, SourceTrait.DATABASE_USER}
+    return {SourceTrait.ISSUED, SourceTrait.REVOCABLE, SourceTrait.OTHER_LEASE}

@@ -158,7 +158,8 @@ class FileFields:
 
     Attributes:
         target: A file name below ``/run/secrets``, or an absolute path elsewhere. Always in short
-            form: ``x`` for ``/run/secrets/x``. Unrelated to ``decide.versions.target.Target``,
+            form: ``x`` for ``/run/secrets/x``. Unrelated to
+                ``decide.versions.target.SecretTarget``,
             which selects a version.
         uid, gid: The owner, as digits.
         mode: Permission bits, such as ``0o400``.
@@ -172,10 +173,12 @@ class FileFields:
     file: str = ""
 
     @property
-    def says_nothing(self) -> bool:
+    def is_empty(self) -> bool:
         """Whether target, owner and mode are all unset."""
         fixed = self.target is not None or self.uid is not None or self.gid is not None
         return not fixed and self.mode is None
+
+    says_nothing = is_empty  # released name
 
 
 class AskedBy(StrEnum):
@@ -273,7 +276,7 @@ class DesiredSecret:
     rotates: tuple[tuple[str, bool], ...] = field(default=(), repr=False)
 
     @property
-    def ageless_files(self) -> frozenset[str]:
+    def never_rotated_files(self) -> frozenset[str]:
         """The files that are never rotated, so their age is ignored."""
         configured = dict(self.rotates)
         return frozenset(
@@ -281,6 +284,8 @@ class DesiredSecret:
             for file, content in self.content.files
             if not configured.get(file, _may_be_a_credential(content.field or file))
         )
+
+    ageless_files = never_rotated_files  # released name
 
     @property
     def names(self) -> dict[str, str]:
@@ -300,14 +305,18 @@ class DesiredSecret:
         return (*(("", stack, key) for stack, key in self.stack_keys), *self.file_stack_keys)
 
     @property
-    def known_as(self) -> tuple[str, ...]:
+    def hand_made_base_names(self) -> tuple[str, ...]:
         """The names that its hand-made Docker secrets may have, with or without ``_vN``."""
         return (*self.names.values(), *self.former_names)
 
+    known_as = hand_made_base_names  # released name
+
     @property
-    def stem(self) -> str:
+    def first_file_base_name(self) -> str:
         """The first of ``names``. That file's Docker secret carries the version's labels."""
         return next(iter(self.names.values()))
+
+    stem = first_file_base_name  # released name
 
     @property
     def leased(self) -> bool:
@@ -320,7 +329,7 @@ class DesiredSecret:
         return f"{self.source.key}.lease" if self.content.lease else self.source.key
 
 
-PATH = "{path}"
+PATH_PLACEHOLDER = "{path}"
 """The placeholder in a tree's name pattern for the relative path, with ``_`` replacing ``/``."""
 
 
@@ -349,21 +358,25 @@ class Tree:
     max_age: float | None = None
     alias: bool = False
 
-    def has(self, path: str) -> bool:
+    def includes(self, path: str) -> bool:
         """Return whether a relative path passes ``include`` and ``exclude``."""
         if self.include and not any(fnmatchcase(path, pattern) for pattern in self.include):
             return False
         return not any(fnmatchcase(path, pattern) for pattern in self.exclude)
 
+    has = includes  # released name
+
     def name_of(self, path: str) -> str:
         """Return the secret name for a relative path. It may not be a valid Docker name."""
-        return self.name.replace(PATH, path.replace("/", "_"))
+        return self.name.replace(PATH_PLACEHOLDER, path.replace("/", "_"))
 
-    def may_name(self, name: str) -> bool:
+    def could_produce_name(self, name: str) -> bool:
         """Return whether some path could produce this secret name."""
-        before, _, after = self.name.partition(PATH)
+        before, _, after = self.name.partition(PATH_PLACEHOLDER)
         fits = name.startswith(before) and name.endswith(after)
         return fits and len(name) > len(before) + len(after)
+
+    may_name = could_produce_name  # released name
 
     def secret(self, name: str, source: Source) -> DesiredSecret:
         """Return the desired state of one secret in this tree."""
@@ -440,15 +453,15 @@ class Rollout:
     guesses_workers: bool = True
     is_bake_set: bool = field(default=False, repr=False)
 
-    def bake_for(self, unhealthy_after: float) -> float:
+    def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
         """Return the seconds until both the bake and the proof of a health check are over."""
         if self.bake < DEFAULT_BAKE:
             return self.bake  # whoever shortens the bake asks for speed, and `check` warns
         return max(self.bake, unhealthy_after)
 
-    def awaits_check(self, unhealthy_after: float) -> bool:
+    def health_proof_outlasts_bake(self, unhealthy_after: float) -> bool:
         """Return whether the proof of a health check outlasts the bake."""
-        return self.bake_for(unhealthy_after) > self.bake
+        return self.bake_and_proof_seconds(unhealthy_after) > self.bake
 
     def kind_of(self, service: str) -> ServiceKind | None:
         """Return the configured kind of a service; None if it is to be guessed."""
@@ -459,17 +472,17 @@ class Rollout:
 
     def scales_to_zero(self, service: str) -> bool:
         """Return whether ``on_finished_job`` is ``scale_to_zero``, for a service or in general."""
-        own_setting = self.own_scaling(service)
+        own_setting = self.scale_to_zero_override(service)
         return self.scales_finished_jobs if own_setting is None else own_setting
 
-    def own_scaling(self, service: str) -> bool | None:
+    def scale_to_zero_override(self, service: str) -> bool | None:
         """Return whether a service's own ``on_finished_job`` scales it; None if it has none."""
         for rule in self.services:
             if rule.scales_to_zero is not None and fnmatchcase(service, rule.services):
                 return rule.scales_to_zero
         return None
 
-    def most_in_flight(self, concerned: int) -> int:
+    def max_services_in_flight(self, concerned: int) -> int:
         """Return how many services may be in flight at once.
 
         Args:
@@ -478,6 +491,8 @@ class Rollout:
         if not self.part_in_flight:
             return self.max_in_flight
         return max(1, int(concerned * self.part_in_flight + 1e-9))
+
+    most_in_flight = max_services_in_flight  # released name
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,11 +62,13 @@ def name_patterns(secret: DesiredSecret) -> list[str]:
     return [name for name in secret.former_names if not _WILDCARDS.isdisjoint(name)]
 
 
-def owners_of(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
-    """Return the entry that has each name exactly, for ``is_of_another``."""
-    return {name: secret.name for secret in secrets for name in secret.known_as}
+def entries_by_exact_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
+    """Return the entry that has each name exactly, for ``belongs_to_other_entry``."""
+    return {name: secret.name for secret in secrets for name in secret.hand_made_base_names}
 
 
-def is_of_another(secret: DesiredSecret, docker_name: str, owners: Mapping[str, str]) -> bool:
+def belongs_to_other_entry(
+    secret: DesiredSecret, docker_name: str, owners: Mapping[str, str]
+) -> bool:
     """Return whether a name is another entry's: with an entry ``db_v2``, it is not of ``db``."""
-    return docker_name in owners and docker_name not in secret.known_as
+    return docker_name in owners and docker_name not in secret.hand_made_base_names

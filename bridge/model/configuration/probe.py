@@ -32,13 +32,15 @@ class Probe:
     timeout: float = 10.0
     retries: int = 3
 
-    def of(self, service: str) -> tuple[str, tuple[str, ...]]:
+    def for_service(self, service: str) -> tuple[str, tuple[str, ...]]:
         """Return the URL and command, with ``{service}`` replaced by the service's name."""
-        command = tuple(part.replace(PLACE, service) for part in self.command)
-        return self.http.replace(PLACE, service), command
+        command = tuple(part.replace(SERVICE_PLACEHOLDER, service) for part in self.command)
+        return self.http.replace(SERVICE_PLACEHOLDER, service), command
+
+    of = for_service  # released name
 
 
-PLACE = "{service}"
+SERVICE_PLACEHOLDER = "{service}"
 
 
 def probe_for(service: str, probes: Iterable[Probe]) -> Probe | None:
@@ -61,7 +63,7 @@ class Verification:
 
 
 @dataclass(frozen=True, slots=True)
-class Verified:
+class VerificationResult:
     """The result of a verification. It never contains output of a service or a command.
 
     Attributes:
@@ -73,7 +75,7 @@ class Verified:
     message: str = ""
 
 
-OPEN = Verified(None)
+VERIFICATION_PENDING = VerificationResult(None)
 """The result of a verification that is still pending."""
 
 
@@ -114,3 +116,7 @@ class Precheck:
     def __str__(self) -> str:
         """Return the database's URL."""
         return f"{self.engine}://{self.host}:{self.port}/{self.database}"
+
+
+# Former names, which are released.
+Verified = VerificationResult

@@ -16,7 +16,7 @@ from bridge.model.configuration.auth.jwt import JwtLogin as JwtLogin  # noqa: PL
 from bridge.model.configuration.auth.token_file import TokenFile as TokenFile  # noqa: PLC0414
 from bridge.model.configuration.notification import Receiver
 
-NAME = "swarm-bridge"
+DEFAULT_NAME_IN_VAULT = "swarm-bridge"
 """The policy and role name of the instance ``default``."""
 
 CUSTODY, PIPELINE = "custody", "pipeline"
@@ -28,13 +28,15 @@ _RESERVED_SUFFIX = re.compile(rf"(?:^|-)(?:{CUSTODY}|{PIPELINE})(?:-bridge)*$")
 def name_in_vault(instance: str) -> str:
     """Return the name of an instance's policy and roles, in lower case as Vault stores policies."""
     if instance == "default":
-        return NAME
+        return DEFAULT_NAME_IN_VAULT
     suffix = instance.lower()
     if suffix != instance:
         # A hash keeps `Shop` and `shop` apart.
         suffix += f"-{sha256(instance.encode()).hexdigest()[:4]}"
     # `swarm-bridge-custody` belongs to `default`, so the instance `custody` gets a further suffix.
-    return f"{NAME}-{suffix}" + ("-bridge" if _RESERVED_SUFFIX.search(suffix) else "")
+    return f"{DEFAULT_NAME_IN_VAULT}-{suffix}" + (
+        "-bridge" if _RESERVED_SUFFIX.search(suffix) else ""
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +153,7 @@ class VaultSettings:
     custody: Custody | None = None
     ui_address: str = ""
     transit: TransitKey | None = None
-    policy: str = NAME
+    policy: str = DEFAULT_NAME_IN_VAULT
     status: StatusSettings | None = None
     requests: RequestSettings | None = None
 

@@ -14,7 +14,7 @@ _SHORT_DAYS = tuple(day[:3] for day in _DAYS)
 _MIDNIGHT = 24 * 60
 _WEEK = 7 * 24 * 3600
 _YEAR = 54 * _WEEK
-_ALLOW = re.compile(r"(?:(\S+)\s+)?(\d{1,2}):(\d\d)-(\d{1,2}):(\d\d)")
+_WINDOW_PATTERN = re.compile(r"(?:(\S+)\s+)?(\d{1,2}):(\d\d)-(\d{1,2}):(\d\d)")
 _DAY_RANGE = re.compile(r"([A-Za-z]+)(?:-([A-Za-z]+))?")
 _SEPARATOR = re.compile(r"\s*([-\u2013,])\s*")
 
@@ -45,7 +45,7 @@ class Window:
         Raises:
             ValueError: The text is invalid, or the time zone is unknown.
         """
-        match = _ALLOW.fullmatch(_SEPARATOR.sub(_plain_separator, allow.strip()))
+        match = _WINDOW_PATTERN.fullmatch(_SEPARATOR.sub(_plain_separator, allow.strip()))
         if match is None:
             raise ValueError("days and times are needed, as in `Mon-Fri 22:00-04:00`")
         opens, closes = (_minutes(match[group], match[group + 1]) for group in (2, 4))
@@ -64,7 +64,7 @@ class Window:
         for start, end in self._spans(local, days_ahead=0):
             if start <= local < end:
                 return True
-            jump = _jump_over(start, zone)
+            jump = _clock_jump_time(start, zone)
             if jump is not None and end <= _local_time(jump, zone):
                 ends_at = jump + (end - start).total_seconds()
                 if jump <= now < ends_at:
@@ -80,7 +80,7 @@ class Window:
                     return opening
         raise AssertionError("a window needs at least one day of the week")
 
-    def times_open(self, now: float, seconds: int) -> Iterator[tuple[float, float]]:
+    def open_periods(self, now: float, seconds: int) -> Iterator[tuple[float, float]]:
         """Yield when it opens and closes in the coming days, in seconds since the epoch."""
         zone = ZoneInfo(self.zone)
         for start, end in self._spans(_local_time(now, zone), timedelta(seconds=seconds).days):
@@ -100,15 +100,15 @@ def _local_time(moment: float, zone: ZoneInfo) -> datetime:
     return datetime.fromtimestamp(moment, zone).replace(tzinfo=None)
 
 
-def _moments(local: datetime, zone: ZoneInfo) -> tuple[float, float]:
+def _possible_timestamps(local: datetime, zone: ZoneInfo) -> tuple[float, float]:
     """Return a local time as read before and after a change of the clock, if there is one."""
     before = local.replace(tzinfo=zone, fold=0)
     return before.timestamp(), before.replace(fold=1).timestamp()
 
 
-def _jump_over(local: datetime, zone: ZoneInfo) -> float | None:
+def _clock_jump_time(local: datetime, zone: ZoneInfo) -> float | None:
     """Return when the clock jumps over a local time, forward or back; None if it does not."""
-    first, last = sorted(_moments(local, zone))
+    first, last = sorted(_possible_timestamps(local, zone))
     if first == last:
         return None
     former_offset = datetime.fromtimestamp(first, zone).utcoffset()
@@ -121,15 +121,15 @@ def _jump_over(local: datetime, zone: ZoneInfo) -> float | None:
 
 def _openings(start: datetime, end: datetime, zone: ZoneInfo) -> list[float]:
     """Return the moments at which the clock may enter a span of local time, the earliest first."""
-    first, second = _moments(start, zone)
+    first, second = _possible_timestamps(start, zone)
     if first > second:
-        moments = [_jump_over(start, zone)]  # the clock skips the start
+        moments = [_clock_jump_time(start, zone)]  # the clock skips the start
     else:
-        moments = [first, second, _jump_over(end, zone)]  # it may be put back into the span
+        moments = [first, second, _clock_jump_time(end, zone)]  # it may be put back into the span
     return sorted(moment for moment in moments if moment is not None)
 
 
-def opening_of(windows: Iterable[Window], now: float) -> float | None:
+def next_window_opening(windows: Iterable[Window], now: float) -> float | None:
     """Return the earliest opening time; None if a window is open or there are no windows."""
     windows = tuple(windows)
     if not windows or any(window.is_open(now) for window in windows):
@@ -142,7 +142,7 @@ def longest_closure(windows: Iterable[Window], now: float) -> float:
 
     It looks a year ahead, since the end of summer time lengthens one closure.
     """
-    spans = sorted(span for window in windows for span in window.times_open(now, _YEAR))
+    spans = sorted(span for window in windows for span in window.open_periods(now, _YEAR))
     longest = 0.0
     closed_at = now
     for opens, closes in spans:
@@ -180,3 +180,7 @@ def _day(name: str) -> int:
         if name.capitalize() in (day, _SHORT_DAYS[number]):
             return number
     raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)}")
+
+
+# Former names, which are released.
+opening_of = next_window_opening

@@ -14,12 +14,12 @@ from typing import Any
 from jinja2.sandbox import SandboxedEnvironment, SandboxedFormatter
 from jinja2.utils import Namespace
 
-STEP = 16
+STEP_COST = 16
 """The cost of one step or one list item, in characters."""
 
 MAX_SIZE = 2_000_000
 MAX_BITS = 4096
-_NATIVE = 64
+_NATIVE_OPS_PER_CHARACTER = 64
 """The number of comparisons or copies inside a native call that cost one character."""
 
 Cost = Callable[..., int]
@@ -36,27 +36,27 @@ def size_of(value: object) -> int:
         if isinstance(item, str | bytes):
             size += len(item)
         elif isinstance(item, int):
-            size += _bits(item.bit_length()) // 3
+            size += _checked_bits(item.bit_length()) // 3
         elif isinstance(item, range):
-            size += len(item) * STEP
+            size += len(item) * STEP_COST
         elif isinstance(item, list | tuple | set | MappingView):
             pending += item  # type: ignore[arg-type]
         elif isinstance(item, Namespace):
             pending.append(item._Namespace__attrs)  # noqa: SLF001 - it has no public view
         elif isinstance(item, Mapping):
             pending += (*item, *item.values())
-        limited(size + len(pending) * STEP)
-    return size + len(pending) * STEP
+        checked_size(size + len(pending) * STEP_COST)
+    return size + len(pending) * STEP_COST
 
 
-def limited(size: int) -> int:
+def checked_size(size: int) -> int:
     """Return ``size``, or raise ``OverBudget`` if it is too large for one value."""
     if size > MAX_SIZE:
         raise OverBudget(f"a value has more than {MAX_SIZE:,} characters")
     return size
 
 
-def _bits(count: int) -> int:
+def _checked_bits(count: int) -> int:
     if count > MAX_BITS:
         raise OverBudget(f"a number has more than {MAX_BITS:,} bits")
     return count
@@ -75,82 +75,82 @@ def _numbers_in(text: str) -> int:
     return sum(map(int, re.findall(r"\d+", text)))
 
 
-def _product(left: object, right: object) -> int:
+def _product_cost(left: object, right: object) -> int:
     if isinstance(left, int) == isinstance(right, int):
         return 0
     count, repeated = (left, right) if isinstance(left, int) else (right, left)
-    return limited(_width(count) * (size_of(repeated) - STEP))
+    return checked_size(_width(count) * (size_of(repeated) - STEP_COST))
 
 
-def _power(base: object, exponent: object) -> int:
+def _power_cost(base: object, exponent: object) -> int:
     if isinstance(base, int) and isinstance(exponent, int):
-        return _bits((base.bit_length() - 1) * exponent)
+        return _checked_bits((base.bit_length() - 1) * exponent)
     return 0
 
 
-def _printf(text: object, /, *args: Any, **kwargs: Any) -> int:
+def _printf_cost(text: object, /, *args: Any, **kwargs: Any) -> int:
     specs = " ".join(re.findall(r"[%)][-#+ ]*([-#+ \d.*]*)", _text(text)))
     stars = sum(map(_width, args)) if "*" in specs else 0
     named = _text(text).count("%(") * max(map(size_of, kwargs.values()), default=0)
-    return limited(_numbers_in(specs) + stars + named)
+    return checked_size(_numbers_in(specs) + stars + named)
 
 
-def _modulo(left: object, num: object = 2) -> int:
+def _modulo_cost(left: object, num: object = 2) -> int:
     if not isinstance(left, str | bytes):
         return 0
     if isinstance(num, Mapping):
-        return _printf(left, **{str(key): value for key, value in num.items()})
-    return _printf(left, *(num if isinstance(num, tuple) else (num,)))
+        return _printf_cost(left, **{str(key): value for key, value in num.items()})
+    return _printf_cost(left, *(num if isinstance(num, tuple) else (num,)))
 
 
-class _DryFormatter(SandboxedFormatter):
+class _SizeCheckingFormatter(SandboxedFormatter):
     """Checks the running size of ``str.format``'s output before it formats each field."""
 
     size = 0
 
     def format_field(self, value: Any, format_spec: str) -> Any:
-        self.size = limited(self.size + size_of(value) + _numbers_in(format_spec))
+        self.size = checked_size(self.size + size_of(value) + _numbers_in(format_spec))
         return super().format_field(value, format_spec)
 
 
 _PLAIN_SANDBOX = SandboxedEnvironment()
 
 
-def _format(text: str, /, *args: Any, **kwargs: Any) -> int:
-    formatter = _DryFormatter(_PLAIN_SANDBOX)
+def _format_cost(text: str, /, *args: Any, **kwargs: Any) -> int:
+    formatter = _SizeCheckingFormatter(_PLAIN_SANDBOX)
     formatter.vformat(text, args, kwargs)
     return formatter.size
 
 
-def _padded(_subject: object, /, *args: Any, **kwargs: Any) -> int:
-    return limited(sum(map(_width, (*args, *kwargs.values()))))
+def _padding_cost(_subject: object, /, *args: Any, **kwargs: Any) -> int:
+    return checked_size(sum(map(_width, (*args, *kwargs.values()))))
 
 
-def per_item(items: object, /, *_args: Any, **_kwargs: Any) -> int:
+def per_item_cost(items: object, /, *_args: Any, **_kwargs: Any) -> int:
     """Return the cost of a filter that visits each item, or each character of a string."""
-    return limited(len(items) * STEP) if isinstance(items, Sized) else 0
+    return checked_size(len(items) * STEP_COST) if isinstance(items, Sized) else 0
 
 
-def _join(items: Iterable[object], d: object = "", attribute: object = None) -> int:
-    return limited(_width(items) * len(_text(d))) + per_item(items, attribute)
+def _join_cost(items: Iterable[object], d: object = "", attribute: object = None) -> int:
+    return checked_size(_width(items) * len(_text(d))) + per_item_cost(items, attribute)
 
 
-def _replace(text: object, old: object, new: object, count: object = None) -> int:
+def _replace_cost(text: object, old: object, new: object, count: object = None) -> int:
     replacements = _text(text).count(_text(old))
     replacements = (
         min(replacements, count) if isinstance(count, int) and count >= 0 else replacements
     )
-    return limited(replacements * len(_text(new)))
+    return checked_size(replacements * len(_text(new)))
 
 
-def _indent(text: object, width: object = 4, *_args: Any, **_kwargs: Any) -> int:
-    return limited((len(_text(text).splitlines()) + 1) * _width(width))
+def _indent_cost(text: object, width: object = 4, *_args: Any, **_kwargs: Any) -> int:
+    return checked_size((len(_text(text).splitlines()) + 1) * _width(width))
 
 
-def _json(value: object, indent: object = None) -> int:
-    size, depth, level = limited(_width(indent)), 0, [value]
+def _json_cost(value: object, indent: object = None) -> int:
+    size, depth, level = checked_size(_width(indent)), 0, [value]
     while indent and level:
-        size = limited(size + 2 * depth * len(level) * _width(indent))
+        size = checked_size(size + 2 * depth * len(level) * _width(indent))
         inner = (
             container.values() if isinstance(container, dict) else container for container in level
         )
@@ -161,77 +161,82 @@ def _json(value: object, indent: object = None) -> int:
     return size
 
 
-def _wordwrap(text: str, width: int = 79, *args: Any, **kwargs: Any) -> int:
+def _wordwrap_cost(text: str, width: int = 79, *args: Any, **kwargs: Any) -> int:
     lines = 2 * len(text) // max(1, int(width)) + len(text.splitlines())
-    breaks = limited(lines * _padded(text, *args, **kwargs))
-    return breaks + len(text) * STEP + lines * len(text) // _NATIVE**2
+    breaks = checked_size(lines * _padding_cost(text, *args, **kwargs))
+    return breaks + len(text) * STEP_COST + lines * len(text) // _NATIVE_OPS_PER_CHARACTER**2
 
 
-def _search(text: object, /, *args: Any, **kwargs: Any) -> int:
+def _search_cost(text: object, /, *args: Any, **kwargs: Any) -> int:
     """Return the cost of comparing each position of a string with the arguments."""
     texts = (
         argument for argument in (*args, *kwargs.values()) if isinstance(argument, str | bytes)
     )
-    return size_of(text) * sum(map(len, texts)) // _NATIVE
+    return size_of(text) * sum(map(len, texts)) // _NATIVE_OPS_PER_CHARACTER
 
 
-def _quadratic(subject: object, /, *args: Any, **kwargs: Any) -> int:
+def _quadratic_cost(subject: object, /, *args: Any, **kwargs: Any) -> int:
     return size_of((subject, args, kwargs)) ** 2 // 4
 
 
-def _sum(items: object, attribute: object = None, start: object = 0) -> int:
+def _sum_cost(items: object, attribute: object = None, start: object = 0) -> int:
     copied = size_of((items, start)) if isinstance(start, Sized) else 0
-    return per_item(items, attribute) + _width(items) * copied // _NATIVE
+    return per_item_cost(items, attribute) + _width(items) * copied // _NATIVE_OPS_PER_CHARACTER
 
 
-def _codec(text: object, encoding: str = "utf-8", errors: str = "") -> int:
+def _codec_cost(text: object, encoding: str = "utf-8", errors: str = "") -> int:
     slow = re.search("idna|puny|name", f"{encoding} {errors}", re.IGNORECASE)
-    return _quadratic(text) if slow else 0
+    return _quadratic_cost(text) if slow else 0
 
 
-def _translate(text: str, table: Any, *_args: Any, **_kwargs: Any) -> int:
+def _translate_cost(text: str, table: Any, *_args: Any, **_kwargs: Any) -> int:
     new = table.values() if isinstance(table, Mapping) else table or ()
-    return limited(
+    return checked_size(
         len(text)
         * max((len(replacement) for replacement in new if isinstance(replacement, str)), default=1)
     )
 
 
-OPERATIONS: dict[str, Cost] = {
-    "*": _product,
-    "**": _power,
-    **dict.fromkeys(("%", "divisibleby", "even", "odd"), _modulo),
-    **dict.fromkeys(("groupby", "list", "max", "min", "sort", "unique"), per_item),
-    **dict.fromkeys(("reject", "select", "slice", "title", "wordcount"), per_item),
-    **dict.fromkeys(("pprint", "striptags", "urlize"), _quadratic),
+OPERATION_COSTS: dict[str, Cost] = {
+    "*": _product_cost,
+    "**": _power_cost,
+    **dict.fromkeys(("%", "divisibleby", "even", "odd"), _modulo_cost),
+    **dict.fromkeys(("groupby", "list", "max", "min", "sort", "unique"), per_item_cost),
+    **dict.fromkeys(("reject", "select", "slice", "title", "wordcount"), per_item_cost),
+    **dict.fromkeys(("pprint", "striptags", "urlize"), _quadratic_cost),
     "batch": lambda items, linecount, fill_with=None: (
-        per_item(items) + (0 if fill_with is None else limited(linecount * STEP))
+        per_item_cost(items) + (0 if fill_with is None else checked_size(linecount * STEP_COST))
     ),
-    "center": _padded,
-    "format": _printf,
-    "indent": _indent,
-    "join": _join,
-    "replace": _replace,
-    "round": lambda _number, precision=0, *_, **__: _bits(_width(precision)),
-    "sum": _sum,
-    "tojson": _json,
-    "trim": _search,
-    "wordwrap": _wordwrap,
+    "center": _padding_cost,
+    "format": _printf_cost,
+    "indent": _indent_cost,
+    "join": _join_cost,
+    "replace": _replace_cost,
+    "round": lambda _number, precision=0, *_, **__: _checked_bits(_width(precision)),
+    "sum": _sum_cost,
+    "tojson": _json_cost,
+    "trim": _search_cost,
+    "wordwrap": _wordwrap_cost,
 }
 """The cost functions of operators, filters and tests, by name."""
 
-METHODS: dict[str, Cost] = {
-    **dict.fromkeys(("center", "ljust", "rjust", "to_bytes", "zfill"), _padded),
-    **dict.fromkeys(("lstrip", "rstrip", "strip"), _search),
-    **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search),
-    **dict.fromkeys(("decode", "encode"), _codec),
-    "expandtabs": lambda text, tabsize=8: limited(_text(text).count("\t") * tabsize),
-    "format": _format,
-    "fromkeys": lambda _type, keys, *_: per_item(keys),
-    "format_map": lambda text, mapping: _format(text, **mapping),
-    "join": lambda separator, items: _join(items, separator),
-    "replace": _replace,
-    "striptags": _quadratic,
-    "translate": _translate,
+METHOD_COSTS: dict[str, Cost] = {
+    **dict.fromkeys(("center", "ljust", "rjust", "to_bytes", "zfill"), _padding_cost),
+    **dict.fromkeys(("lstrip", "rstrip", "strip"), _search_cost),
+    **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search_cost),
+    **dict.fromkeys(("decode", "encode"), _codec_cost),
+    "expandtabs": lambda text, tabsize=8: checked_size(_text(text).count("\t") * tabsize),
+    "format": _format_cost,
+    "fromkeys": lambda _type, keys, *_: per_item_cost(keys),
+    "format_map": lambda text, mapping: _format_cost(text, **mapping),
+    "join": lambda separator, items: _join_cost(items, separator),
+    "replace": _replace_cost,
+    "striptags": _quadratic_cost,
+    "translate": _translate_cost,
 }
 """The cost functions of string and number methods, by name."""
+
+
+# Former names, which are released.
+limited = checked_size
+per_item = per_item_cost

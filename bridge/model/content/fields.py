@@ -11,7 +11,7 @@ from typing import Any
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Decode
 from bridge.model.reasons import Reason
-from bridge.model.text.suggestions import respelt
+from bridge.model.text.suggestions import same_name_respelled
 
 
 def text_of(fields: Mapping[str, Any], name: str) -> str:
@@ -23,7 +23,7 @@ def text_of(fields: Mapping[str, Any], name: str) -> str:
     """
     if name not in fields:
         message = f"the version in Vault has no field {name!r}"
-        suggestion = respelt(name, fields)
+        suggestion = same_name_respelled(name, fields)
         message += f": did you mean {suggestion!r}?" if suggestion else ""
         raise ContentRefused(Reason.FIELD_MISSING, message)
     value = fields[name]

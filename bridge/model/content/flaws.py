@@ -14,11 +14,11 @@ from enum import Enum
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import Concealed, fields_used
 
-_MOST_NAMED = 5
+_MAX_FLAWS_LISTED = 5
 _LONGEST_NAME = 80
 
 
-class Sign(Enum):
+class DamageSign(Enum):
     """A sign of damage. The value completes a sentence about a field or a file."""
 
     REPLACED = "has U+FFFD in place of bytes that were not UTF-8"
@@ -35,7 +35,7 @@ class Flaw:
         is_raw: Whether the file is that field alone.
     """
 
-    sign: Sign
+    sign: DamageSign
     file: str
     field: str | None = None
     is_raw: bool = False
@@ -48,7 +48,7 @@ class Flaw:
         else:
             subject = f"the field {self.field[:_LONGEST_NAME]!r}"
         text = f"{subject} {self.sign.value}"
-        if self.sign == Sign.REPLACED and self.is_raw:
+        if self.sign == DamageSign.REPLACED and self.is_raw:
             text += " (a binary value needs base64 in Vault, and `decode: base64`)"
         return text
 
@@ -57,7 +57,7 @@ def flaws_of(
     fields: Mapping[str, object], content: Content, files: Mapping[str, Concealed]
 ) -> Iterator[Flaw]:
     """Yield the flaws of the rendered files, and of the fields that they use."""
-    signs = {name: sign for name in sorted(fields) if (sign := _sign_in(fields[name]))}
+    signs = {name: sign for name in sorted(fields) if (sign := _damage_sign_in(fields[name]))}
     for file, file_content in content.by_file.items():
         used = fields_used(file_content) if signs else None
         names = [name for name in signs if used is None or name in used]
@@ -65,24 +65,24 @@ def flaws_of(
         for name in names:
             yield Flaw(sign=signs[name], file=file, field=name, is_raw=is_raw)
         if files[file].reveal().isspace() and not (is_raw and names):
-            yield Flaw(sign=Sign.BLANK, file=file)  # as after `echo "$UNSET" | base64`
+            yield Flaw(sign=DamageSign.BLANK, file=file)  # as after `echo "$UNSET" | base64`
 
 
-def _sign_in(value: object) -> Sign | None:
+def _damage_sign_in(value: object) -> DamageSign | None:
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
     if not text:
-        return Sign.EMPTY
+        return DamageSign.EMPTY
     if text.isspace():
-        return Sign.BLANK
-    return Sign.REPLACED if "\N{REPLACEMENT CHARACTER}" in text else None
+        return DamageSign.BLANK
+    return DamageSign.REPLACED if "\N{REPLACEMENT CHARACTER}" in text else None
 
 
-def described(flaws: Iterable[Flaw]) -> str:
+def describe_flaws(flaws: Iterable[Flaw]) -> str:
     """Return the first few causes as one message."""
     texts = list(dict.fromkeys(flaw.text for flaw in flaws))
-    return "; ".join(texts[:_MOST_NAMED])
+    return "; ".join(texts[:_MAX_FLAWS_LISTED])
 
 
 def warning_of(flaws: Iterable[Flaw]) -> str | None:
     """Return the warning about a version that is not held. An empty field alone is common."""
-    return described(flaw for flaw in flaws if flaw.sign != Sign.EMPTY) or None
+    return describe_flaws(flaw for flaw in flaws if flaw.sign != DamageSign.EMPTY) or None

@@ -8,7 +8,7 @@ from __future__ import annotations
 from jinja2 import nodes
 from jinja2.visitor import NodeTransformer
 
-METHODS = frozenset(name for name in dir(dict) if not name.startswith("_"))
+DICT_METHODS = frozenset(name for name in dir(dict) if not name.startswith("_"))
 
 
 def prefer_fields(tree: nodes.Template) -> None:
@@ -19,12 +19,12 @@ def prefer_fields(tree: nodes.Template) -> None:
         target = assignment.target
         if isinstance(target, nodes.Name) and target.name in called_names:
             callees.append(assignment.node)
-    ambiguous = {id(node) for node in tree.find_all(nodes.Getattr) if node.attr in METHODS}
+    ambiguous = {id(node) for node in tree.find_all(nodes.Getattr) if node.attr in DICT_METHODS}
     if uncalled := ambiguous - set(map(id, callees)):
-        _ToKeys(uncalled).visit(tree)
+        _AttributesToKeys(uncalled).visit(tree)
 
 
-class _ToKeys(NodeTransformer):
+class _AttributesToKeys(NodeTransformer):
     def __init__(self, node_ids: set[int]) -> None:
         self._node_ids = node_ids
 

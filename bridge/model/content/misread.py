@@ -14,22 +14,22 @@ from dataclasses import dataclass
 
 import jinja2
 
-FIELDS = "fields"
+FIELDS_VARIABLE = "fields"
 """The template variable that holds all fields."""
 
 _EXPRESSION_TOKENS = frozenset({"name", "integer", "float", "operator"})
-_SPELLING = re.compile(r"[^\W\d]\w*(?:[./-]\w+)*")
+_NAME_RUN = re.compile(r"[^\W\d]\w*(?:[./-]\w+)*")
 _PART = re.compile(r"([./-]?)(\w+)")
 _OPERATIONS = {"-": "a difference", "/": "a quotient"}
 
 
-def reaching(name: str) -> str:
+def field_expression(name: str) -> str:
     """Return the template expression that accesses a field, whatever its name."""
-    return f"{FIELDS}[{json.dumps(name, ensure_ascii=False)}]"
+    return f"{FIELDS_VARIABLE}[{json.dumps(name, ensure_ascii=False)}]"
 
 
 @dataclass(frozen=True, slots=True)
-class _Spelling:
+class _NameRun:
     """A run of names, dots, dashes and slashes without a space, such as ``tls-key.pem``.
 
     Attributes:
@@ -43,41 +43,48 @@ class _Spelling:
     sign: str
 
 
-def _spellings(environment: jinja2.Environment, template: str) -> Iterator[_Spelling]:
+def _name_runs(environment: jinja2.Environment, template: str) -> Iterator[_NameRun]:
     """Yield each run in the expressions that may be meant as one name, including plain names."""
     expressions = "".join(
         text if kind in _EXPRESSION_TOKENS else "\n" * text.count("\n") or " "
         for _, kind, text in environment.lex(template)
     )
-    for match in _SPELLING.finditer(expressions):
+    for match in _NAME_RUN.finditer(expressions):
         parts = _PART.findall(match[0])
         roots = {name: sign for sign, name in parts if sign != "." and not name[0].isdigit()}
         sign = next(filter(None, roots.values()), "")
         line = expressions.count("\n", 0, match.start()) + 1
-        yield _Spelling(match[0], line, frozenset(roots), sign)
+        yield _NameRun(match[0], line, frozenset(roots), sign)
 
 
-def misread(environment: jinja2.Environment, template: str, looked_up: AbstractSet[str]) -> str:
+def misparsed_name_error(
+    environment: jinja2.Environment, template: str, looked_up: AbstractSet[str]
+) -> str:
     """Return an error if jinja2 parses a field name as a subtraction or division; else "".
 
     Args:
         looked_up: The names that the template does not define itself.
     """
-    for spelling in _spellings(environment, template):
+    for spelling in _name_runs(environment, template):
         if spelling.sign and spelling.roots <= looked_up:
             return (
                 f"line {spelling.line} of the template: `{spelling.text}` is"
                 f" {_OPERATIONS[spelling.sign]} of fields; the field of this name is"
-                f" {reaching(spelling.text)}, and where you mean {_OPERATIONS[spelling.sign]}"
+                f" {field_expression(spelling.text)}, "
+                f"and where you mean {_OPERATIONS[spelling.sign]}"
                 f" put spaces around the `{spelling.sign}`"
             )
     return ""
 
 
-def unreached(environment: jinja2.Environment, template: str, fields: AbstractSet[str]) -> str:
+def inaccessible_field(
+    environment: jinja2.Environment, template: str, fields: AbstractSet[str]
+) -> str:
     """Return a field that the template spells out but jinja2 does not look up; else ""."""
-    texts = (spelling.text for spelling in _spellings(environment, template))
-    return next((t for t in texts if t in fields and (t == FIELDS or not t.isidentifier())), "")
+    texts = (spelling.text for spelling in _name_runs(environment, template))
+    return next(
+        (t for t in texts if t in fields and (t == FIELDS_VARIABLE or not t.isidentifier())), ""
+    )
 
 
 _CALL = re.compile(r"(?:\{\{-?|\bwith|\brange|:=|\()\s*(?:secrets?|pkiCert)\s+[\"`($]")
@@ -100,7 +107,9 @@ def agent_advice(template: str) -> str:
         "creds/": f"database: {{mount: {mount}, role: {rest}}}",
         "static-creds/": f"static: {{mount: {mount}, roles: [{rest}]}}",
     }.get(kind, f"kv: {{mount: {mount}, path: {rest}}}")
-    names = (name if name.isidentifier() else reaching(name) for name in fields or ["password"])
+    names = (
+        name if name.isidentifier() else field_expression(name) for name in fields or ["password"]
+    )
     expressions = ", ".join(f"`{{{{ {name} }}}}`" for name in names)
     return (
         f"this is Vault Agent's syntax, and the bridge takes Jinja2: put `{source}` beside"
@@ -108,3 +117,9 @@ def agent_advice(template: str) -> str:
         f" {expressions}; `base64Encode`, `base64Decode` and `toJSON` are `b64encode`, `b64decode`"
         " and `tojson`" + ("; each path needs a secret of its own" if len(paths) > 1 else "")
     )
+
+
+# Former names, which are released.
+reaching = field_expression
+misread = misparsed_name_error
+unreached = inaccessible_field

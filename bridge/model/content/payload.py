@@ -103,7 +103,7 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
         raise ContentRefused(Reason.CONTENT_EMPTY, "it has no field at all")
     match content.format:
         case Format.RAW:
-            data = _raw(fields, content)
+            data = _render_raw(fields, content)
         case Format.JSON:
             text = json.dumps(fields, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
             data = _encoded(text)
@@ -111,9 +111,9 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             data = _encoded(dotenv({name: text_of(fields, name) for name in fields}))
         case Format.TEMPLATE:
             # Importing jinja2 takes longer than most commands run.
-            from bridge.model.content.template import fill  # noqa: PLC0415
+            from bridge.model.content.template import render_template  # noqa: PLC0415
 
-            data = _encoded(fill(content.template or "", fields))
+            data = _encoded(render_template(content.template or "", fields))
         case Format.PKCS12:
             raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "only `pki` makes a keystore")
         case Format.FILES:
@@ -133,7 +133,7 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
     return Concealed(data)
 
 
-def _raw(fields: Mapping[str, Any], content: Content) -> bytes:
+def _render_raw(fields: Mapping[str, Any], content: Content) -> bytes:
     name = content.field or ""
     data = _encoded(text_of(fields, name))
     if content.decode is None:
@@ -171,9 +171,9 @@ def _apply_trailing_newline(data: bytes, newline: TrailingNewline) -> bytes:
 
 
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_PLAIN = re.compile(r"[A-Za-z0-9_./:@%+,-]+")
-_SINGLE = re.compile(r"(?:[^'\\]|\\(?![\\']|\Z))*")
-_DOUBLE = re.compile(r"[^$`\\]*")
+_NEEDS_NO_QUOTES = re.compile(r"[A-Za-z0-9_./:@%+,-]+")
+_FITS_SINGLE_QUOTES = re.compile(r"(?:[^'\\]|\\(?![\\']|\Z))*")
+_FITS_DOUBLE_QUOTES = re.compile(r"[^$`\\]*")
 
 
 def dotenv(fields: Mapping[str, str]) -> str:
@@ -210,11 +210,11 @@ def _dotenv_value(name: str, value: str) -> str:
         raise _dotenv_error(name, "has a NUL or a carriage return, which no reader gives back")
     if "${" in value:
         raise _dotenv_error(name, "has `${`, which some readers fill in whatever the quotes")
-    if _PLAIN.fullmatch(value):
+    if _NEEDS_NO_QUOTES.fullmatch(value):
         return value
-    if _SINGLE.fullmatch(value):
+    if _FITS_SINGLE_QUOTES.fullmatch(value):
         return f"'{value}'"
-    if _DOUBLE.fullmatch(value):
+    if _FITS_DOUBLE_QUOTES.fullmatch(value):
         return '"' + value.replace('"', '\\"') + '"'
     problem = "mixes quotes, `$`, backticks or backslashes in a way that readers take differently"
     raise _dotenv_error(name, problem)

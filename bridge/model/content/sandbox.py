@@ -19,23 +19,23 @@ from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from bridge.model.content import costs
-from bridge.model.content.costs import STEP, OverBudget, size_of
-from bridge.model.content.method_names import METHODS, prefer_fields
+from bridge.model.content.costs import STEP_COST, OverBudget, size_of
+from bridge.model.content.method_names import DICT_METHODS, prefer_fields
 
 MAX_STEPS = 1_000_000
 
 # Unset outside `render`, so jinja2's attempts to evaluate constants while it compiles fail at once.
-_left: ContextVar[int] = ContextVar("left")
+_remaining_budget: ContextVar[int] = ContextVar("left")
 
 _CONSTANT_TIME = frozenset(("count", "d", "default", "defined", "first", "get", "last", "length"))
 """Filters, tests and methods that do not read their subject, however large it is."""
 
 
 def _spend(cost: int) -> None:
-    left = _left.get() - max(cost, 0)
+    left = _remaining_budget.get() - max(cost, 0)
     if left < 0:
         raise OverBudget(f"it takes more than {MAX_STEPS:,} steps")
-    _left.set(left)
+    _remaining_budget.set(left)
 
 
 def _paid(value: Any) -> Any:
@@ -50,18 +50,18 @@ def _paid_lazily(items: Iterable[Any]) -> Iterator[Any]:
     total = 0
     for item in items:
         size = size_of(item)
-        total = costs.limited(total + size)
+        total = costs.checked_size(total + size)
         _spend(size)
         yield item
 
 
 def _iterated(value: Any) -> Any:
-    _spend(costs.per_item(value))
+    _spend(costs.per_item_cost(value))
     return value
 
 
 def _steps(value: Any, count: int) -> Any:
-    _spend(count * STEP)
+    _spend(count * STEP_COST)
     return value
 
 
@@ -69,7 +69,7 @@ def _searched(value: Any) -> Any:
     return value if isinstance(value, dict) else _paid(value)
 
 
-def _pay_ahead(
+def _charge_for_operation(
     name: str, cost: costs.Cost | None, args: Iterable[Any], kwargs: Mapping[str, Any]
 ) -> list[Any]:
     """Pay for an operation whose first argument is its subject; return the arguments to use."""
@@ -79,7 +79,7 @@ def _pay_ahead(
         for argument in args
     ]
     read = args[1:] if name in _CONSTANT_TIME else args
-    _spend(STEP + sum(map(size_of, (*read, *kwargs.values()))))
+    _spend(STEP_COST + sum(map(size_of, (*read, *kwargs.values()))))
     if cost:
         _spend(cost(*args, **kwargs))
     return args
@@ -91,14 +91,18 @@ def _metered(name: str, function: Callable[..., Any], cost: costs.Cost | None) -
     @wraps(function)
     def metered(*args: Any, **kwargs: Any) -> Any:
         return _paid(
-            function(*args[:skipped], *_pay_ahead(name, cost, args[skipped:], kwargs), **kwargs)
+            function(
+                *args[:skipped],
+                *_charge_for_operation(name, cost, args[skipped:], kwargs),
+                **kwargs,
+            )
         )
 
     return metered
 
 
 class Sandbox(ImmutableSandboxedEnvironment):
-    """A jinja2 environment whose templates are compiled by ``metered`` and run by ``render``."""
+    """A jinja2 environment whose templates ``compile_metered`` compiles and ``render`` runs."""
 
     intercepted_binops = frozenset(ImmutableSandboxedEnvironment.default_binop_table)
 
@@ -107,7 +111,9 @@ class Sandbox(ImmutableSandboxedEnvironment):
         self.filters.update(filters)
         tables: tuple[dict[str, Any], ...] = self.filters, self.tests, self.binop_table
         for table in tables:
-            table.update({n: _metered(n, f, costs.OPERATIONS.get(n)) for n, f in table.items()})
+            table.update(
+                {n: _metered(n, f, costs.OPERATION_COSTS.get(n)) for n, f in table.items()}
+            )
         self.filters.update(
             {payment.__name__: payment for payment in (_paid, _iterated, _steps, _searched)}
         )
@@ -119,13 +125,20 @@ class Sandbox(ImmutableSandboxedEnvironment):
         method = getattr(function, "__wrapped__", function)  # the sandbox wraps `str.format`
         name, subject = getattr(method, "__name__", ""), getattr(method, "__self__", None)
         keywords = {k: v for k, v in kwargs.items() if k not in {"_loop_vars", "_block_vars"}}
-        _, *paid = _pay_ahead(name, costs.METHODS.get(name), (subject, *args), keywords)
+        _, *paid = _charge_for_operation(
+            name, costs.METHOD_COSTS.get(name), (subject, *args), keywords
+        )
         return _paid(super().call(context, function, *paid, **kwargs))
 
     def getitem(self, obj: Any, argument: Any) -> Any:
         """Look up an item, also for a filter's ``attribute``, and charge for the key."""
         key = _paid(argument)
-        if isinstance(obj, dict) and isinstance(key, str) and key in METHODS and key not in obj:
+        if (
+            isinstance(obj, dict)
+            and isinstance(key, str)
+            and key in DICT_METHODS
+            and key not in obj
+        ):
             return self.undefined(obj=obj, name=key)  # jinja2 would return the map's method
         return super().getitem(obj, key)
 
@@ -138,52 +151,57 @@ class Sandbox(ImmutableSandboxedEnvironment):
         tree.set_environment(self)
         return tree
 
-    def metered(self, text: str, functions: dict[str, Any]) -> jinja2.Template:
+    def compile_metered(self, text: str, functions: dict[str, Any]) -> jinja2.Template:
         """Compile a template, with payments wherever the sandbox has no hook of its own."""
         tree = self.parse(text)
         for node in list(tree.find_all(nodes.Node)):
-            _add_payments(node)
+            _insert_charges(node)
         tree.set_lineno(1).set_environment(self)
         return self.from_string(tree, functions)
 
+    metered = compile_metered  # released name
 
-def _through(function: Callable[..., Any], node: nodes.Node, *args: int) -> nodes.Expr:
+
+def _wrap_in_filter(function: Callable[..., Any], node: nodes.Node, *args: int) -> nodes.Expr:
     return nodes.Filter(node, function.__name__, [nodes.Const(a) for a in args], [], None, None)
 
 
-def _pay_for_each_pass(node: nodes.For | nodes.Macro | nodes.CallBlock) -> None:
+def _charge_each_iteration(node: nodes.For | nodes.Macro | nodes.CallBlock) -> None:
     count = sum(1 for _ in node.find_all(nodes.Node))
-    node.body.insert(0, nodes.ExprStmt(_through(_steps, nodes.Const(None), count)))
+    node.body.insert(0, nodes.ExprStmt(_wrap_in_filter(_steps, nodes.Const(None), count)))
     if isinstance(node, nodes.For):
-        node.iter = _through(_iterated, node.iter)
-        node.test = node.test and _through(_steps, node.test, count)
+        node.iter = _wrap_in_filter(_iterated, node.iter)
+        node.test = node.test and _wrap_in_filter(_steps, node.test, count)
 
 
-def _add_payments(node: nodes.Node) -> None:
+def _insert_charges(node: nodes.Node) -> None:
     if isinstance(node, nodes.Call | nodes.Filter | nodes.Test) and node.dyn_args:
-        node.dyn_args = _through(_iterated, node.dyn_args)
+        node.dyn_args = _wrap_in_filter(_iterated, node.dyn_args)
     match node:
         case nodes.For() | nodes.Macro() | nodes.CallBlock():
-            _pay_for_each_pass(node)
+            _charge_each_iteration(node)
         case nodes.Output() | nodes.Concat():
-            node.nodes = [_through(_paid, child) for child in node.nodes]
+            node.nodes = [_wrap_in_filter(_paid, child) for child in node.nodes]
         case nodes.List() | nodes.Tuple(ctx="load"):
-            node.items = [_through(_paid, child) for child in node.items]
+            node.items = [_wrap_in_filter(_paid, child) for child in node.items]
         case nodes.Pair():
-            node.key, node.value = _through(_paid, node.key), _through(_paid, node.value)
+            node.key, node.value = (
+                _wrap_in_filter(_paid, node.key),
+                _wrap_in_filter(_paid, node.value),
+            )
         case nodes.Compare() | nodes.Operand():
             searched = isinstance(node, nodes.Operand) and node.op in {"in", "notin"}
-            node.expr = _through(_searched if searched else _paid, node.expr)
+            node.expr = _wrap_in_filter(_searched if searched else _paid, node.expr)
         case nodes.Getitem(arg=nodes.Slice()):
-            node.node = _through(_paid, node.node)
+            node.node = _wrap_in_filter(_paid, node.node)
         case _:
             pass
 
 
 def render(template: jinja2.Template, variables: Mapping[str, Any]) -> str:
     """Render a template with a fresh budget. Raises ``OverBudget`` or the template's own error."""
-    token = _left.set(MAX_STEPS * STEP)
+    token = _remaining_budget.set(MAX_STEPS * STEP_COST)
     try:
         return template.render(variables)
     finally:
-        _left.reset(token)
+        _remaining_budget.reset(token)

@@ -20,10 +20,16 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Decode
 from bridge.model.content.costs import OverBudget
 from bridge.model.content.fields import from_base64
-from bridge.model.content.misread import FIELDS, agent_advice, misread, reaching, unreached
+from bridge.model.content.misread import (
+    FIELDS_VARIABLE,
+    agent_advice,
+    field_expression,
+    inaccessible_field,
+    misparsed_name_error,
+)
 from bridge.model.content.sandbox import Sandbox, render
 from bridge.model.reasons import Reason
-from bridge.model.text.suggestions import respelt
+from bridge.model.text.suggestions import same_name_respelled
 
 MAX_LENGTH = 512_000
 MAX_TOKENS = 20_000
@@ -48,7 +54,7 @@ class _NotPrintable(Exception):
     """A template prints a value, such as null or a list, that has only a Python representation."""
 
 
-def _printed(value: object) -> object:
+def _to_printable(value: object) -> object:
     """Convert a value that the template prints; booleans are written as in JSON."""
     match value:
         case bool():
@@ -61,16 +67,16 @@ def _printed(value: object) -> object:
 
 def _urlencode(value: object) -> str:
     """Percent-encode a value, including ``/``, which would end a password in a DSN."""
-    return quote(str(_printed(value)), safe="")
+    return quote(str(_to_printable(value)), safe="")
 
 
 def _b64encode(value: object) -> str:
-    return b64encode(str(_printed(value)).encode()).decode()
+    return b64encode(str(_to_printable(value)).encode()).decode()
 
 
 def _b64decode(value: object) -> str:
     """Decode base64 or base64url to text."""
-    data = str(_printed(value)).encode()
+    data = str(_to_printable(value)).encode()
     decoded = from_base64(data, Decode.BASE64) or from_base64(data, Decode.BASE64URL)
     if decoded is None:
         raise ContentRefused(Reason.NOT_BASE64, "`b64decode` gets a value that is not base64")
@@ -89,14 +95,14 @@ def _environment() -> Sandbox:
         autoescape=False,
         keep_trailing_newline=True,
         loader=None,
-        finalize=_printed,
+        finalize=_to_printable,
     )
     environment.globals.clear()  # a global would hide a missing field of the same name
     return environment
 
 
 @dataclass(frozen=True, slots=True)
-class _Names:
+class _UndefinedNames:
     """The names that a template uses but does not define.
 
     Attributes:
@@ -108,13 +114,13 @@ class _Names:
     wanted: frozenset[str]
 
     @classmethod
-    def read(cls, tree: jinja2.nodes.Template) -> _Names:
+    def read(cls, tree: jinja2.nodes.Template) -> _UndefinedNames:
         undeclared = jinja2.meta.find_undeclared_variables(tree)
         names = [n for n in tree.find_all(jinja2.nodes.Name) if n.name in undeclared]
         callees = {id(call.node) for call in tree.find_all(jinja2.nodes.Call)}
         plain = {name.name for name in names if id(name) not in callees}
         called = {name.name: name.lineno for name in names if name.name not in plain}
-        return cls(called, frozenset(plain - {FIELDS} | set(_fields_by_key(tree))))
+        return cls(called, frozenset(plain - {FIELDS_VARIABLE} | set(_fields_by_key(tree))))
 
     @property
     def functions(self) -> dict[str, Any]:
@@ -134,11 +140,11 @@ def _fields_by_key(tree: jinja2.nodes.Template) -> Iterator[str]:
 
 
 def _is_fields(node: jinja2.nodes.Expr) -> bool:
-    return isinstance(node, jinja2.nodes.Name) and node.name == FIELDS
+    return isinstance(node, jinja2.nodes.Name) and node.name == FIELDS_VARIABLE
 
 
 @lru_cache(maxsize=64)
-def _compiled(template: str) -> tuple[_Names, jinja2.Template]:
+def _compiled(template: str) -> tuple[_UndefinedNames, jinja2.Template]:
     """Compile a template. Raises ``OverBudget`` or ``jinja2.TemplateError``."""
     if len(template) > MAX_LENGTH:
         raise OverBudget(f"it has more than {MAX_LENGTH:,} characters")
@@ -152,8 +158,8 @@ def _compiled(template: str) -> tuple[_Names, jinja2.Template]:
         if count > MAX_TOKENS:
             raise OverBudget(f"it has more than {MAX_TOKENS:,} names, operators and delimiters")
     try:
-        names = _Names.read(environment.parse(template))
-        return names, environment.metered(template, names.functions)
+        names = _UndefinedNames.read(environment.parse(template))
+        return names, environment.compile_metered(template, names.functions)
     except (RecursionError, SyntaxError, MemoryError):  # how Python's compiler reports its limits
         raise OverBudget("its blocks or expressions are nested too deeply") from None
     except ValueError:
@@ -165,11 +171,11 @@ def fields_in(template: str) -> frozenset[str] | None:
     """Return the fields that a valid template names; None if it may access others too."""
     tree = _environment().parse(template)
     uses = sum(map(_is_fields, tree.find_all(jinja2.nodes.Name)))
-    return _Names.read(tree).wanted if uses == len(list(_fields_by_key(tree))) else None
+    return _UndefinedNames.read(tree).wanted if uses == len(list(_fields_by_key(tree))) else None
 
 
 @lru_cache(maxsize=64)
-def mistake_in(template: str) -> str:
+def template_error(template: str) -> str:
     """Validate a template; return the error message, or an empty string if it is valid.
 
     The template is configuration and is not rendered here, so jinja2's message cannot quote a
@@ -181,7 +187,7 @@ def mistake_in(template: str) -> str:
         return f"the template exceeds a limit: {error}"
     except jinja2.TemplateSyntaxError as error:
         message = f"line {error.lineno} of the template: {error.message}"
-        message += _FIELD_NAME_HINT if _may_be_a_name(error.message or "") else ""
+        message += _FIELD_NAME_HINT if _may_be_field_name_error(error.message or "") else ""
         return agent_advice(template) or message
     except jinja2.TemplateError as error:
         return str(error)
@@ -196,21 +202,22 @@ def mistake_in(template: str) -> str:
                 f" that there are ({functions}); fields are named without brackets"
             )
     if any(name.name == "self" for name in tree.find_all(jinja2.nodes.Name)):
-        return f"`self` is jinja2's own; a field of this name is {reaching('self')}"
-    return misread(_environment(), template, names.wanted | names.called.keys())
+        return f"`self` is jinja2's own; a field of this name is {field_expression('self')}"
+    return misparsed_name_error(_environment(), template, names.wanted | names.called.keys())
 
 
 _FIELD_NAME_HINT = (
-    f"; a field whose name has more than letters, digits and `_` is written {reaching('its name')}"
+    "; a field whose name has more than letters, "
+    f"digits and `_` is written {field_expression('its name')}"
 )
 
 
-def _may_be_a_name(message: str) -> bool:
+def _may_be_field_name_error(message: str) -> bool:
     """Return whether jinja2 gives this message for names like ``user@host`` or ``my field``."""
     return "unexpected char" in message or "expected token 'end of" in message
 
 
-def fill(template: str, fields: Mapping[str, Any]) -> str:
+def render_template(template: str, fields: Mapping[str, Any]) -> str:
     """Render a template. The version's fields are available by name and through ``fields``.
 
     Raises:
@@ -218,7 +225,7 @@ def fill(template: str, fields: Mapping[str, Any]) -> str:
     """
     try:
         names, compiled = _compiled(template)
-        return render(compiled, {**fields, FIELDS: dict(fields)})
+        return render(compiled, {**fields, FIELDS_VARIABLE: dict(fields)})
     except OverBudget as error:
         message = f"the template exceeds a limit with this version: {error}"
     except ContentRefused:
@@ -232,13 +239,15 @@ def fill(template: str, fields: Mapping[str, Any]) -> str:
     except Exception as error:  # noqa: BLE001 - a template can raise anything
         kind = type(error).__name__
         message = f"the template cannot be filled in with this version ({kind})"
-    message = _unreached_field_message(template, fields) or message
+    message = _inaccessible_field_message(template, fields) or message
     raise ContentRefused(Reason.TEMPLATE_FAILED, message) from None
 
 
-def _missing_fields_message(names: _Names, template: str, fields: Mapping[str, Any]) -> str:
+def _missing_fields_message(
+    names: _UndefinedNames, template: str, fields: Mapping[str, Any]
+) -> str:
     """Return an error that lists the missing fields, as far as the template names them."""
-    hidden = _unreached_field_message(template, fields)
+    hidden = _inaccessible_field_message(template, fields)
     if hidden:
         return hidden
     missing = sorted(names.wanted - fields.keys())
@@ -246,14 +255,22 @@ def _missing_fields_message(names: _Names, template: str, fields: Mapping[str, A
         return "the template reaches for a part of a field that the version has not"
     listed = ", ".join(repr(name) for name in missing)
     message = f"the template names {listed}, and the version has no such field"
-    suggestion = next(filter(None, (respelt(name, fields) for name in missing)), "")
+    suggestion = next(filter(None, (same_name_respelled(name, fields) for name in missing)), "")
     return (
-        f"{message}: did you mean {suggestion!r}? It is {reaching(suggestion)}"
+        f"{message}: did you mean {suggestion!r}? It is {field_expression(suggestion)}"
         if suggestion
         else message
     )
 
 
-def _unreached_field_message(template: str, fields: Mapping[str, Any]) -> str:
-    name = unreached(_environment(), template, fields.keys())
-    return name and f"`{name}` in the template is not the field {name!r}: write {reaching(name)}"
+def _inaccessible_field_message(template: str, fields: Mapping[str, Any]) -> str:
+    name = inaccessible_field(_environment(), template, fields.keys())
+    return (
+        name
+        and f"`{name}` in the template is not the field {name!r}: write {field_expression(name)}"
+    )
+
+
+# Former names, which are released.
+mistake_in = template_error
+fill = render_template

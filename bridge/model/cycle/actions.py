@@ -17,15 +17,15 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import StoredFile
-from bridge.model.stored.marks import By, RollRecord
+from bridge.model.stored.marks import QuarantineCause, RollRecord
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.labels import (
     CONTENT,
-    END_ASKED,
     GOOD,
+    REVOCATION_REQUESTED,
     ROLL,
     UNCONFIRMED,
     labels_by_service,
@@ -151,7 +151,7 @@ class MintGeneration:
         return f"create secret {self.docker_name} from {credential}"
 
 
-class Tend(StrEnum):
+class CredentialStep(StrEnum):
     """A step that renews, retires or revokes a lease, custody token, password or certificate."""
 
     MAKE_PERMANENT = "make the custody permanent"
@@ -165,11 +165,11 @@ class Tend(StrEnum):
     REVOKE_CERTIFICATE = "revoke the certificate"
 
 
-_IN_VAULTS_TERMS = {
-    Tend.MAKE_PERMANENT: "extend the token that owns the lease",
-    Tend.RENEW_CUSTODY: "renew the token that owns the lease",
-    Tend.RETIRE: "retire the credential",
-    Tend.RELEASE: "revoke the token that owned the lease",
+_STEP_DESCRIPTIONS = {
+    CredentialStep.MAKE_PERMANENT: "extend the token that owns the lease",
+    CredentialStep.RENEW_CUSTODY: "renew the token that owns the lease",
+    CredentialStep.RETIRE: "retire the credential",
+    CredentialStep.RELEASE: "revoke the token that owned the lease",
 }
 
 
@@ -192,7 +192,7 @@ class TendGeneration:
     secret: str
     secret_id: str
     docker_name: str
-    step: Tend
+    step: CredentialStep
     reason: Reason
     why: str
     grace: float = 0.0
@@ -204,10 +204,10 @@ class TendGeneration:
     @property
     def summary(self) -> str:
         """One line that describes the action."""
-        return f"{_IN_VAULTS_TERMS.get(self.step, self.step)} of {self.docker_name}"
+        return f"{_STEP_DESCRIPTIONS.get(self.step, self.step)} of {self.docker_name}"
 
 
-_TRANSITIONS = {
+_EVENT_BY_REASON = {
     Reason.CONVERGED: Event.CONVERGED,
     Reason.ROLL_FAILED: Event.SET_ASIDE,
     Reason.SET_ASIDE: Event.SET_ASIDE,
@@ -231,7 +231,7 @@ _TRANSITIONS = {
 class Annotate:
     """Set and remove labels of a Docker secret, leaving its other labels unchanged.
 
-    Labels are the only mutable part of a Docker secret. Reports read ``transition`` and the
+    Labels are the only mutable part of a Docker secret. Reports read ``log_event`` and the
     properties after it, never ``put`` or ``drop``.
 
     Attributes:
@@ -250,7 +250,7 @@ class Annotate:
     gone: frozenset[str] = frozenset()
 
     @classmethod
-    def on(
+    def for_version(
         cls,
         version: SecretVersion,
         *,
@@ -270,17 +270,21 @@ class Annotate:
             drop=drop,
         )
 
+    on = for_version  # released name
+
     @property
     def summary(self) -> str:
         """One line that describes the action."""
         return f"note on secret {self.docker_name}: {self.why}"
 
     @property
-    def transition(self) -> Event:
+    def log_event(self) -> Event:
         """The log event for this change of the version; ``NOTED`` for bookkeeping."""
         if self.reason == Reason.CONVERGED and (GOOD in self.put or UNCONFIRMED in self.drop):
             return Event.GOOD
-        return _TRANSITIONS.get(self.reason, Event.NOTED)
+        return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
+
+    transition = log_event  # released name
 
     @property
     def service_id(self) -> str:
@@ -289,9 +293,11 @@ class Annotate:
         return ids[0] if len(ids) == 1 else ""
 
     @property
-    def quarantines(self) -> int:
+    def quarantine_count(self) -> int:
         """The number of quarantines that this write sets."""
         return len(quarantines_in(self.put))
+
+    quarantines = quarantine_count  # released name
 
     @property
     def rolled_back_at(self) -> str:
@@ -301,7 +307,7 @@ class Annotate:
             (
                 quarantine.at
                 for service, quarantine in quarantines.items()
-                if service and quarantine.by == By.OPERATOR
+                if service and quarantine.by == QuarantineCause.OPERATOR
             ),
             "",
         )
@@ -310,8 +316,8 @@ class Annotate:
     def durations(self) -> list[float]:
         """The duration in seconds of each rollout that this write completes."""
         records = read_by_name(self.put, ROLL, RollRecord.read).values()
-        done = (r for r in records if r.done and moment(r.at) and not r.skipped)
-        return [max(0.0, moment(r.done) - moment(r.at)) for r in done]
+        done = (r for r in records if r.done and parse_seconds(r.at) and not r.skipped)
+        return [max(0.0, parse_seconds(r.done) - parse_seconds(r.at)) for r in done]
 
     @property
     def content_dates(self) -> ContentDates | None:
@@ -319,15 +325,23 @@ class Annotate:
         return ContentDates.read(self.put[CONTENT]) if CONTENT in self.put else None
 
     @property
-    def adopts(self) -> Identity | None:
+    def adopted_identity(self) -> Identity | None:
         """The version as which this write adopts a hand-made secret, if any."""
         origin = origin_of(self.put)
         return origin.identity if origin else None
 
+    adopts = adopted_identity  # released name
+
     @property
-    def end_asked(self) -> OperatorRequest | None:
+    def revocation_request(self) -> OperatorRequest | None:
         """The operator's request for immediate revocation that this write records, if any."""
-        return OperatorRequest.read(self.put[END_ASKED]) if END_ASKED in self.put else None
+        return (
+            OperatorRequest.read(self.put[REVOCATION_REQUESTED])
+            if REVOCATION_REQUESTED in self.put
+            else None
+        )
+
+    end_asked = revocation_request  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -473,9 +487,11 @@ class NoteState:
         return f"note in the state config: {self.why}"
 
     @property
-    def transition(self) -> Event:
+    def log_event(self) -> Event:
         """The log event for this write; ``NOTED`` for bookkeeping."""
-        return _TRANSITIONS.get(self.reason, Event.NOTED)
+        return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
+
+    transition = log_event  # released name
 
 
 Action = (
@@ -493,7 +509,7 @@ Chain = tuple[Action, ...]
 """A sequence of actions, each depending on the previous one. A failure aborts only its chain."""
 
 
-def mint_key(secret: str) -> str:
+def issue_backoff_key(secret: str) -> str:
     """Return the backoff key for issuing a secret's next generation."""
     return f"mint {secret}"
 
@@ -504,7 +520,7 @@ def action_key(action: Action) -> str:
         case CreateSecret():
             return f"create {action.docker_name}"
         case MintGeneration():
-            return mint_key(action.secret)
+            return issue_backoff_key(action.secret)
         case TendGeneration():
             return f"{action.step} {action.docker_name}"
         case Annotate():
@@ -522,18 +538,18 @@ def action_key(action: Action) -> str:
             return f"state {action.secret} {action.reason}"
 
 
-def creates_secret(key: str) -> bool:
+def is_create_secret_key(key: str) -> bool:
     """Return whether a backoff key belongs to a ``CreateSecret``."""
     return key.startswith("create ")
 
 
-def rolled_service(key: str) -> str:
+def service_id_in_key(key: str) -> str:
     """Return the service id in a ``RollService`` backoff key; empty for other actions."""
     verb, _, rest = key.partition(" ")
     return rest.partition(" ")[0] if verb == "roll" else ""
 
 
-def concerns(action: Action) -> tuple[tuple[str, ...], str]:
+def affected_names(action: Action) -> tuple[tuple[str, ...], str]:
     """Return the names of an action's secrets, and of the service that it updates, if any."""
     match action:
         case RollService():
@@ -542,3 +558,10 @@ def concerns(action: Action) -> tuple[tuple[str, ...], str]:
             return (), action.service_name
         case _:
             return (action.secret,), ""
+
+
+# Former names, which are released.
+Tend = CredentialStep
+creates_secret = is_create_secret_key
+rolled_service = service_id_in_key
+concerns = affected_names

@@ -22,7 +22,7 @@ class ChangeKind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class PlannedMove:
     """A planned move of a service from one Docker secret to another.
 
     Attributes:
@@ -77,7 +77,7 @@ class Change:
     stack: str = ""
     version: int | None = None
     created: str = ""
-    moves: tuple[Move, ...] = ()
+    moves: tuple[PlannedMove, ...] = ()
     now: bool = True
     back: bool = False
     wave: int = 0
@@ -126,3 +126,7 @@ class Forecast:
             "failed": len(self.failed),
             "unverified": sum(not change.verified for change in self.changes),
         }
+
+
+# Former names, which are released.
+Move = PlannedMove

@@ -9,9 +9,9 @@ from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason, State
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
 
 
@@ -193,13 +193,21 @@ class LeaseCondition:
         return min(self.lease_ends, limit)
 
     @property
-    def ending(self) -> Ending:
+    def invalidated_by(self) -> InvalidatedBy:
         """The way the credential becomes invalid: by its lease, a rotation or a fixed expiry."""
-        return Ending.ROTATION if self.static else Ending.EXPIRY if self.serial else Ending.LEASE
+        return (
+            InvalidatedBy.ROTATION
+            if self.static
+            else InvalidatedBy.EXPIRY
+            if self.serial
+            else InvalidatedBy.LEASE
+        )
+
+    ending = invalidated_by  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Unrevoked:
+class UnrevokedCredential:
     """A retired credential that may still work, because its revocation fails.
 
     Attributes:
@@ -246,7 +254,7 @@ class Condition:
         overdue: Whether ``overdue_at`` has passed.
         unused: Mirrored versions that no service and no task refers to any more, oldest first.
         leases: Generations whose credential is still valid, oldest first.
-        rotation: Name of the rotation to the newest known version, see ``rotation_of``; empty if
+        rotation: Name of the rotation to the newest known version, see ``rotation_name``; empty if
             no version is known.
         changed: When a version was last mirrored, rolled, marked or found good, seconds since the
             epoch; None if nothing is mirrored.
@@ -254,12 +262,12 @@ class Condition:
         unchecked: Why ``precheck`` does not watch the credential in use; None if it does, or if the
             secret has none.
         cause: The innermost cause, if ``reason`` only follows from it or hides it.
-        lost: Whether a service has a credential that no longer works, or is not yet up on its
-            replacement.
+        has_lost_credential: Whether a service has a credential that no longer works, or is not yet
+            up on its replacement.
         deadline: When the credential in use expires, if its replacement is held up.
         pause: The name under which the secret is paused; empty if all are, None if it is not.
         held_by: The reasons of the holds that keep an update from a failing service.
-        futile: The commands that would be refused now, or would change nothing.
+        futile_commands: The commands that would be refused now, or would change nothing.
         configured: The keys that steps may advise, and that are set already.
         own_steps: The steps of its holds, notices and services that have their own.
         outranked: The other findings on the whole secret, in the order of ``Rank``.
@@ -287,14 +295,14 @@ class Condition:
     rotation: str = ""
     changed: float | None = None
     kind: str = ""
-    unchecked: Unchecked | None = None
+    unchecked: UncheckedCause | None = None
     cause: Reason | None = None
-    lost: bool = False
+    has_lost_credential: bool = False
     deadline: float | None = None
-    unrevoked: tuple[Unrevoked, ...] = ()
+    unrevoked: tuple[UnrevokedCredential, ...] = ()
     pause: str | None = None
     held_by: tuple[Reason, ...] = ()
-    futile: frozenset[str] = frozenset()
+    futile_commands: frozenset[str] = frozenset()
     configured: frozenset[Setting] = frozenset()
     own_steps: tuple[OwnSteps, ...] = ()
     outranked: tuple[StatusFinding, ...] = ()
@@ -310,7 +318,7 @@ class Condition:
         return next(names, VersionName(number))
 
     @property
-    def innermost(self) -> Reason:
+    def root_reason(self) -> Reason:
         """The reason from which the next step follows."""
         return self.cause or self.reason
 
@@ -320,7 +328,7 @@ class Condition:
         return tuple(service.name for service in self.services if service.failure)
 
     @property
-    def has_successor(self) -> bool:
+    def has_newer_version(self) -> bool:
         """Whether Vault has a newer version than the oldest one that runs."""
         running, newest = self.running_version, self.vault_version
         return running is not None and newest is not None and newest > running

@@ -39,12 +39,14 @@ _NOTHING_FOUND = StatusFinding(
 _BY_RANK = attrgetter("rank")
 
 
-def leading(findings: Sequence[StatusFinding]) -> StatusFinding:
+def top_ranked(findings: Sequence[StatusFinding]) -> StatusFinding:
     """Return the finding that a status shows; ``UpToDate`` if there is none."""
     return min(findings, key=_BY_RANK) if findings else _NOTHING_FOUND
 
 
-def outranked(findings: Sequence[StatusFinding], shown: StatusFinding) -> list[StatusFinding]:
+def outranked_findings(
+    findings: Sequence[StatusFinding], shown: StatusFinding
+) -> list[StatusFinding]:
     """Return the findings other than the one shown that have a message, in the table's order."""
     if not findings:
         return []  # as for most secrets and services, in each cycle

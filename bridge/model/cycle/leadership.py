@@ -12,18 +12,18 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.advice.stored import read_steps, write_steps
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
-from bridge.model.vault.view import Seen, Unusable, steps_of, version_of
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.vault.view import Unusable, VaultErrors, steps_of, unusable_version_number
 from bridge.model.versions.labels import PREFIX
 
-HOLDER = f"{PREFIX}holder"
+HOLDER_LABEL = f"{PREFIX}holder"
 
-SEEN = f"{PREFIX}seen"
+VAULT_ERRORS_LABEL = f"{PREFIX}seen"
 """The label with the leader's Vault errors, for commands that do not query Vault."""
 
 _STEPS = "/steps"
@@ -31,7 +31,7 @@ _STEPS = "/steps"
 
 _KEYS = ("id", "host", "process", "configuration", "at")
 
-TTL = 30.0
+LEADER_LEASE_TTL = 30.0
 """Seconds for which an unrenewed lease excludes other bridges.
 
 It must outlast an election of the swarm's own leader, which blocks writes for 10 to 20 s.
@@ -40,7 +40,7 @@ It must outlast an election of the swarm's own leader, which blocks writes for 1
 _FINISHED_STATES = frozenset(("complete", "failed", "shutdown"))
 
 
-def task_has_ended(tasks: Iterable[Mapping[str, Any]], container: str) -> bool:
+def task_has_finished(tasks: Iterable[Mapping[str, Any]], container: str) -> bool:
     """Return whether the swarm knows that the task in a container has finished.
 
     The node that ran the task reports these states after the container exits, and they are final. A
@@ -63,7 +63,7 @@ def _finished_in(task: Mapping[str, Any], container: str) -> bool:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Holder:
+class LeaderLeaseHolder:
     """The bridge that holds the leader lease, as it describes itself.
 
     Attributes:
@@ -86,10 +86,10 @@ class Holder:
     configuration: str
     at: str
     container: str = ""
-    seen: Seen = field(default_factory=dict)
+    seen: VaultErrors = field(default_factory=dict)
     watch_period: float = 0.0
     ended: bool = False
-    unchecked: Mapping[str, Unchecked] = field(default_factory=dict)
+    unchecked: Mapping[str, UncheckedCause] = field(default_factory=dict)
 
     def write(self) -> str:
         """Return the label's value."""
@@ -99,13 +99,13 @@ class Holder:
         return json.dumps(raw)
 
     @classmethod
-    def read(cls, labels: Mapping[str, str]) -> Holder | None:
+    def read(cls, labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
         """Parse a config's labels; return None if the lease is free or its label is damaged."""
         try:
-            raw = json.loads(labels[HOLDER])
+            raw = json.loads(labels[HOLDER_LABEL])
             required = {key: str(raw[key]) for key in _KEYS}
             container = str(raw.get("container", ""))
-            errors = read_seen(labels.get(SEEN, "{}"))
+            errors = read_vault_errors(labels.get(VAULT_ERRORS_LABEL, "{}"))
             period = float(raw.get("watch_period", 0.0))
             holder = cls(
                 **required,
@@ -115,43 +115,50 @@ class Holder:
                 ended=False,
                 unchecked=_read_unchecked(raw.get("unchecked")),
             )
-            instant(holder.at)
+            parse_nanoseconds(holder.at)
         except (ValueError, KeyError, TypeError):
             return None
         return holder
 
     def age(self, now: float) -> float:
         """Return the seconds since the last renewal, assuming that both clocks agree."""
-        return max(0.0, now - instant(self.at) / 1e9)
+        return max(0.0, now - parse_nanoseconds(self.at) / 1e9)
 
-    def holds(self, now: float) -> bool:
+    def is_unexpired(self, now: float) -> bool:
         """Return whether the lease is unexpired, assuming that both clocks agree.
 
         Even then, another bridge may take over if the holder has exited.
         """
-        return self.age(now) <= TTL
+        return self.age(now) <= LEADER_LEASE_TTL
+
+    holds = is_unexpired  # released name
 
     def leads(self, now: float) -> bool:
         """Return whether the lease is unexpired and the holder is not known to have exited."""
-        return self.holds(now) and not self.ended
+        return self.is_unexpired(now) and not self.ended
 
-    def goes_by(self, desired: Desired) -> bool:
+    def has_configuration(self, desired: Desired) -> bool:
         """Return whether the holder runs with exactly this configuration."""
         return self.configuration == desired.digest
 
+    goes_by = has_configuration  # released name
 
-def _read_unchecked(raw: object) -> dict[str, Unchecked]:
+
+def _read_unchecked(raw: object) -> dict[str, UncheckedCause]:
     """Parse a holder's causes. One that only a later release knows is still unchecked."""
     if not isinstance(raw, dict):
         return {}
-    known = {cause.value: cause for cause in Unchecked}
-    return {name: known.get(str(cause), Unchecked.INCONCLUSIVE) for name, cause in raw.items()}
+    causes_by_value = {cause.value: cause for cause in UncheckedCause}
+    return {
+        name: causes_by_value.get(str(cause), UncheckedCause.INCONCLUSIVE)
+        for name, cause in raw.items()
+    }
 
 
-def write_seen(errors: Seen) -> str:
+def write_vault_errors(errors: VaultErrors) -> str:
     """Serialise the leader's Vault errors for the ``seen`` label."""
     raw: dict[str, object] = {
-        name: [error.reason, error.message, error.everywhere, version_of(error)]
+        name: [error.reason, error.message, error.everywhere, unusable_version_number(error)]
         for name, error in errors.items()
     }
     steps = {name: write_steps(own) for name, error in errors.items() if (own := steps_of(error))}
@@ -160,7 +167,7 @@ def write_seen(errors: Seen) -> str:
     return json.dumps(raw, ensure_ascii=False)
 
 
-def read_seen(text: str) -> Seen:
+def read_vault_errors(text: str) -> VaultErrors:
     """Parse the ``seen`` label, skipping damaged entries and unknown reasons."""
     errors: dict[str, Unusable] = {}
     try:
@@ -172,7 +179,7 @@ def read_seen(text: str) -> Seen:
             reason, message, everywhere, version = entry
             number = None if version is None else int(version)
             errors[name] = Unusable(Reason(reason), str(message), bool(everywhere), version=number)
-    with suppress(*NOT_UNDERSTOOD):
+    with suppress(*PARSE_ERRORS):
         (steps,) = dict(entries)[_STEPS]
         for name in errors.keys() & steps.keys():
             errors[name] = replace(errors[name], steps=read_steps(steps[name]))
@@ -182,3 +189,10 @@ def read_seen(text: str) -> Seen:
 def lease_config_name(instance: str) -> str:
     """Return the name of the Docker config that holds the lease of an instance."""
     return f"{PREFIX}{instance}.leader"
+
+
+# Former names, which are released.
+task_has_ended = task_has_finished
+Holder = LeaderLeaseHolder
+write_seen = write_vault_errors
+read_seen = read_vault_errors

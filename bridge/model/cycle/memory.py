@@ -14,16 +14,16 @@ from bridge.model.cycle.actions import Action
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Watch:
+class TaskWatch:
     """This process's observations of one service's tasks during a rollout.
 
-    Unrelated to ``loop.watch.Watch``, which observes Vault and the swarm.
+    Unrelated to ``loop.watch.Observer``, which observes Vault and the swarm.
 
     Attributes:
         wanted: Ids of the Docker secrets that the tasks should hold.
@@ -66,7 +66,7 @@ class Watch:
         """Whether tasks vanish in a loop. One alone may have left a node that was drained."""
         return any(count > 1 for count in self.vanished.values())
 
-    def shifted(self, seconds: float) -> Watch:
+    def shifted(self, seconds: float) -> TaskWatch:
         """Return a copy for a clock that was set forward by ``seconds``."""
         return replace(
             self,
@@ -78,7 +78,7 @@ class Watch:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Trial:
+class AliasTrial:
     """The observed seconds for which a service's tasks ran on a version of an aliased secret.
 
     Attributes:
@@ -86,7 +86,7 @@ class Trial:
         current: The time in the current rollout.
         looked: The time of the latest read of the tasks.
         starting: The time of all rollouts in which tasks were starting on it, and none ran.
-        cuts: The number of rollouts that a deploy interrupted.
+        interruptions: The number of rollouts that a deploy interrupted.
         is_in_spec: Whether the service had the version at the latest read.
     """
 
@@ -94,10 +94,10 @@ class Trial:
     current: float = 0.0
     looked: float
     starting: float = 0.0
-    cuts: int = 0
+    interruptions: int = 0
     is_in_spec: bool = False
 
-    def shifted(self, seconds: float) -> Trial:
+    def shifted(self, seconds: float) -> AliasTrial:
         """Return a copy for a clock that was set forward by ``seconds``."""
         return replace(self, looked=self.looked + seconds)
 
@@ -143,7 +143,7 @@ class Backoff:
 
 
 @dataclass(frozen=True, slots=True)
-class SecondLook:
+class PendingConfirmation:
     """A pending confirmation: one read missed something that Vault had before.
 
     One read is no proof, because a lagging standby or a restore in progress briefly gives the same
@@ -156,7 +156,7 @@ class SecondLook:
     reason: Reason
     as_of: float
 
-    def shifted(self, seconds: float) -> SecondLook:
+    def shifted(self, seconds: float) -> PendingConfirmation:
         """Return a copy for a clock that was set forward by ``seconds``."""
         return replace(self, as_of=self.as_of + seconds)
 
@@ -187,20 +187,20 @@ class Memory:
     """
 
     seen: Mapping[str, tuple[Identity, float]] = field(default_factory=dict)
-    watches: Mapping[str, Watch] = field(default_factory=dict)
-    verdicts: Mapping[str, Verdict] = field(default_factory=dict)
+    watches: Mapping[str, TaskWatch] = field(default_factory=dict)
+    verdicts: Mapping[str, ContentVerdict] = field(default_factory=dict)
     backoffs: Mapping[str, Backoff] = field(default_factory=dict)
     rolls: Mapping[tuple[str, str], tuple[float, ...]] = field(default_factory=dict)
-    second_looks: Mapping[str, SecondLook] = field(default_factory=dict)
+    second_looks: Mapping[str, PendingConfirmation] = field(default_factory=dict)
     vanished: Mapping[str, float] = field(default_factory=dict)
     lease_ends: Mapping[str, float] = field(default_factory=dict)
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
-    trials: Mapping[tuple[str, str], Trial] = field(default_factory=dict)
+    trials: Mapping[tuple[str, str], AliasTrial] = field(default_factory=dict)
     values: frozenset[str] = frozenset()
     lives: Mapping[str, Life] = field(default_factory=dict)
 
-    def since(self, owner: str, date: float, now: float) -> float:
+    def event_time(self, owner: str, date: float, now: float) -> float:
         """Return the time of a dated event on this process's clock.
 
         A date from another clock is compared with ours once, when it is first observed. After that
@@ -208,7 +208,9 @@ class Memory:
         """
         return self.dates.get((owner, date), min(date, now))
 
-    def all_since(
+    since = event_time  # released name
+
+    def event_times(
         self, events: Iterable[tuple[str, float]], now: float
     ) -> dict[tuple[str, float], float]:
         """Return ``since`` for many events, keyed by owner and date."""
@@ -219,18 +221,24 @@ class Memory:
             times[event] = self.dates.get(event, min(date, now))
         return times
 
-    def met_at(self, owner: str, now: float, date: float = 0.0) -> float:
+    all_since = event_times  # released name
+
+    def first_observed_at(self, owner: str, now: float, date: float = 0.0) -> float:
         """Return when an object or update was first observed; ``now`` if it is new."""
         return self.met.get((owner, date), now)
 
-    def moved(self, by: float) -> Memory:
+    met_at = first_observed_at  # released name
+
+    def shifted(self, by: float) -> Memory:
         """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
-        seen = {name: (identity, time + by) for name, (identity, time) in self.seen.items()}
+        shifted_sightings = {
+            name: (identity, time + by) for name, (identity, time) in self.seen.items()
+        }
         rolls = {}
         for key, times in self.rolls.items():
             rolls[key] = tuple(time + by for time in times)
         return Memory(
-            seen=seen,
+            seen=shifted_sightings,
             watches=_shifted_records(self.watches, by),
             verdicts=self.verdicts,
             backoffs=_shifted_records(self.backoffs, by),
@@ -242,12 +250,14 @@ class Memory:
             met=_shifted(self.met, by),
             trials=_shifted_records(self.trials, by),
             values=self.values,
-            lives={key: life.moved(by) for key, life in self.lives.items()},
+            lives={key: life.shifted(by) for key, life in self.lives.items()},
         )
+
+    moved = shifted  # released name
 
 
 _Key = TypeVar("_Key")
-_Record = TypeVar("_Record", Watch, Trial, Backoff, SecondLook)
+_Record = TypeVar("_Record", TaskWatch, AliasTrial, Backoff, PendingConfirmation)
 
 
 def _shifted(times: Mapping[_Key, float], seconds: float) -> dict[_Key, float]:
@@ -284,9 +294,15 @@ class Outcome:
     action: Action
     result: Result
     message: str = ""
-    verdict: Verdict | None = None
+    verdict: ContentVerdict | None = None
     reason: Reason = Reason.TRYING_AGAIN
     set_aside: str = field(default="", kw_only=True)
     content_dates: ContentDates | None = field(default=None, kw_only=True)
     created: DockerSecret | None = field(default=None, kw_only=True, compare=False)
     lease_left: bool = field(default=False, kw_only=True)
+
+
+# Former names, which are released.
+Watch = TaskWatch
+Trial = AliasTrial
+SecondLook = PendingConfirmation

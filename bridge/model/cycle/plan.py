@@ -12,26 +12,26 @@ from bridge.model.cycle.actions import (
     Annotate,
     Chain,
     CreateSecret,
+    CredentialStep,
     MintGeneration,
     NoteState,
     RemoveSecret,
     RollService,
     SwitchAlias,
-    Tend,
     TendGeneration,
     WakeUpdater,
 )
 from bridge.model.cycle.conditions import Condition, Hold
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.outage import Outage
 from bridge.model.stored.marks import versions_in
-from bridge.model.stored.verdicts import Refusal
-from bridge.model.vault.view import Seen
-from bridge.model.versions.labels import ENDED, RETIRING, UNUSED
+from bridge.model.stored.refusals import RefusedWrite
+from bridge.model.vault.view import VaultErrors
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING, UNUSED
 from bridge.model.versions.source import Source
 
 
@@ -63,9 +63,9 @@ class Plan:
     rolling: bool = False
     moving: bool = False
     doubtful: frozenset[str] = frozenset()
-    refusals: Mapping[str, Refusal] = field(default_factory=dict)
+    refusals: Mapping[str, RefusedWrite] = field(default_factory=dict)
     verifications: tuple[Verification, ...] = ()
-    seen: Seen = field(default_factory=dict)
+    seen: VaultErrors = field(default_factory=dict)
     rollouts: Mapping[str, RolloutStatus] = field(default_factory=dict)
     unconfirmed: frozenset[str] = frozenset()
 
@@ -75,7 +75,7 @@ class Plan:
         return not self.chains and not self.rolling and not any(h.waits for h in self.holds)
 
 
-_RENEWALS = frozenset((Tend.RENEW_LEASE, Tend.RENEW_CUSTODY))
+_RENEWALS = frozenset((CredentialStep.RENEW_LEASE, CredentialStep.RENEW_CUSTODY))
 """The steps that keep a credential valid, whatever the state of the swarm."""
 
 
@@ -84,20 +84,20 @@ def is_renewal(action: Action) -> bool:
     return isinstance(action, TendGeneration) and action.step in _RENEWALS
 
 
-def renews(chain: Chain) -> bool:
+def only_renews(chain: Chain) -> bool:
     """Return whether a chain contains only renewals."""
     return all(map(is_renewal, chain))
 
 
-def keeps_alive(chain: Chain) -> bool:
+def only_keeps_credentials_valid(chain: Chain) -> bool:
     """Return whether a chain only renews credentials or makes their custody permanent."""
     steps = (action.step if isinstance(action, TendGeneration) else None for action in chain)
-    return all(step in _RENEWALS or step == Tend.MAKE_PERMANENT for step in steps)
+    return all(step in _RENEWALS or step == CredentialStep.MAKE_PERMANENT for step in steps)
 
 
-def is_written(plan: Plan) -> bool:
+def has_writes_besides_renewals(plan: Plan) -> bool:
     """Return whether a plan contains any write other than a renewal."""
-    return not all(map(renews, plan.chains))
+    return not all(map(only_renews, plan.chains))
 
 
 def only_mirrors(chain: Chain) -> bool:
@@ -110,31 +110,31 @@ def needs_fresh_read(chain: Chain) -> bool:
 
     Mirroring a KV version is safe: it changes no service, and the engine refuses a taken name.
     """
-    return not (only_mirrors(chain) or renews(chain))
+    return not (only_mirrors(chain) or only_renews(chain))
 
 
 def needs_full_read(plan: Plan) -> bool:
     """Return whether a plan has a write that any object in the swarm could make wrong."""
-    return any(_rests_on_whole_swarm(action) for chain in plan.chains for action in chain)
+    return any(_depends_on_whole_swarm(action) for chain in plan.chains for action in chain)
 
 
-def _rests_on_whole_swarm(action: Action) -> bool:
+def _depends_on_whole_swarm(action: Action) -> bool:
     """Return whether an action relies on the absence of a user, or cannot be undone."""
     match action:
         case CreateSecret() | RollService() | WakeUpdater() | NoteState():
             return False
         case Annotate():
-            is_final = not action.put.keys().isdisjoint((UNUSED, RETIRING, ENDED))
+            is_final = not action.put.keys().isdisjoint((UNUSED, RETIRING, EXPIRED_OR_REVOKED))
             return is_final or bool(action.gone) or action.reason == Reason.ADOPTED
         case SwitchAlias():
             return bool(action.removes)
         case _:
-            return not keeps_alive((action,))
+            return not only_keeps_credentials_valid((action,))
 
 
 def may_be_postponed(chain: Chain) -> bool:
     """Return whether a chain needs a full read, and no service or operator is waiting for it."""
-    return all(_rests_on_whole_swarm(action) and not _is_urgent(action) for action in chain)
+    return all(_depends_on_whole_swarm(action) and not _is_urgent(action) for action in chain)
 
 
 def _is_urgent(action: Action) -> bool:
@@ -166,7 +166,7 @@ def paths_to_confirm(plan: Plan, world: World) -> set[Source]:
             continue
         for swap in action.swaps:
             for version_id in (swap.to_id, *versions_in(swap.restore or ())):
-                version = world.swarm.mirror_by_id.get(version_id)
+                version = world.swarm.version_by_id.get(version_id)
                 if version and not version.identity.source.leased:
                     paths.add(version.identity.source)
     return paths & world.vault.paths.keys()
@@ -197,7 +197,7 @@ class CycleReport:
     world: World | None = None
     plan: Plan | None = None
     outcomes: tuple[Outcome, ...] = ()
-    holder: Holder | None = None
+    holder: LeaderLeaseHolder | None = None
     credential_ends: float | None = None
     outage: Outage | None = None
 
@@ -205,3 +205,9 @@ class CycleReport:
     def leads(self) -> bool:
         """Whether this bridge is known to have led during the cycle."""
         return self.plan is not None and not self.leader
+
+
+# Former names, which are released.
+renews = only_renews
+keeps_alive = only_keeps_credentials_valid
+is_written = has_writes_besides_renewals

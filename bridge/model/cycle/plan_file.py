@@ -16,14 +16,14 @@ from typing import Any
 
 from bridge.model.cycle.changes import Change, ChangeKind
 
-LAYOUT = 1
+FILE_FORMAT_VERSION = 1
 """The version of the file format. A file with another version is refused."""
 
 _TIME_DRIVEN = frozenset((ChangeKind.REMOVE, ChangeKind.END))
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Planned:
+class PlannedChange:
     """One change as stored in a plan file.
 
     Attributes:
@@ -45,7 +45,7 @@ class Planned:
     summary: str = ""
 
     @classmethod
-    def of(cls, change: Change) -> Planned:
+    def of(cls, change: Change) -> PlannedChange:
         """Return the stored form of a change."""
         return cls(
             kind=change.kind,
@@ -75,21 +75,21 @@ class PlanFile:
     instance: str
     configuration: str
     at: str
-    changes: tuple[Planned, ...]
+    changes: tuple[PlannedChange, ...]
 
     @classmethod
     def of(cls, instance: str, configuration: str, at: str, changes: Iterable[Change]) -> PlanFile:
         """Return the plan with these changes."""
-        planned = tuple(map(Planned.of, changes))
+        planned = tuple(map(PlannedChange.of, changes))
         return cls(instance=instance, configuration=configuration, at=at, changes=planned)
 
     @cached_property
-    def rolls(self) -> Mapping[str, Planned]:
+    def rolls(self) -> Mapping[str, PlannedChange]:
         """The planned rollouts, by service id."""
         return {planned.id: planned for planned in self.changes if planned.kind == ChangeKind.ROLL}
 
     @cached_property
-    def by_name(self) -> Mapping[tuple[ChangeKind, str], Planned]:
+    def by_name(self) -> Mapping[tuple[ChangeKind, str], PlannedChange]:
         """All changes, by kind and object name."""
         return {(planned.kind, planned.name): planned for planned in self.changes}
 
@@ -125,7 +125,7 @@ class PlanFile:
             for planned in self.changes
         ]
         raw = {
-            "vault_bridge_plan": LAYOUT,
+            "vault_bridge_plan": FILE_FORMAT_VERSION,
             "instance": self.instance,
             "configuration": self.configuration,
             "at": self.at,
@@ -138,7 +138,7 @@ class PlanFile:
         """Parse a plan file. Raises ``ValueError`` if it is invalid."""
         try:
             raw = json.loads(text)
-            if raw["vault_bridge_plan"] != LAYOUT:
+            if raw["vault_bridge_plan"] != FILE_FORMAT_VERSION:
                 raise ValueError("of another version of vault-bridge")
             return cls(
                 instance=str(raw["instance"]),
@@ -150,9 +150,9 @@ class PlanFile:
             raise ValueError("no plan that `vault-bridge plan --out` wrote") from None
 
 
-def _read_change(raw: Mapping[str, Any]) -> Planned:
+def _read_change(raw: Mapping[str, Any]) -> PlannedChange:
     version = raw["version"]
-    return Planned(
+    return PlannedChange(
         kind=ChangeKind(raw["change"]),
         name=str(raw["name"]),
         id=str(raw["id"]),
@@ -164,7 +164,7 @@ def _read_change(raw: Mapping[str, Any]) -> Planned:
     )
 
 
-def _differences(planned: Planned, current: Planned) -> Iterator[str]:
+def _differences(planned: PlannedChange, current: PlannedChange) -> Iterator[str]:
     """Yield the first difference between two changes to the same object, if any."""
     if planned.id != current.id:
         yield f"{planned.name} was removed and recreated"
@@ -175,3 +175,7 @@ def _differences(planned: Planned, current: Planned) -> Iterator[str]:
     elif planned.index != current.index:
         indices = f"version index {planned.index}, now {current.index}"
         yield f"the service {planned.name} was updated since ({indices})"
+
+
+# Former names, which are released.
+Planned = PlannedChange

@@ -210,5 +210,5 @@ class Rank(IntEnum):
     UP_TO_DATE = ("nothing was found", "Any finding says more.")
 
 
-FIRST_OF_SECRET = Rank.EXPIRES_IN_OUTAGE
+FIRST_SECRET_RANK = Rank.EXPIRES_IN_OUTAGE
 """The rank with which the second part begins."""

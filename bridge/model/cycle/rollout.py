@@ -10,7 +10,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 
 ROLLED_BACK = frozenset(
     (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED, UpdateState.ROLLBACK_PAUSED)
@@ -51,7 +51,7 @@ class SecretChange:
     @property
     def baseline_ids(self) -> frozenset[str]:
         """The ids of the Docker secrets that a rollback would put back."""
-        return self.record.before_ids
+        return self.record.baseline_ids
 
     @property
     def was_deferred(self) -> bool:
@@ -68,14 +68,16 @@ class SecretChange:
         """Whether it is a rollback, undoes a drift, or met a service that was failing."""
         return self.record.back or self.record.repairs or self.record.unhealthy
 
-    def may_cure_failure_at(self, failed_at: float) -> bool:
+    def moved_failing_service_since(self, failed_at: float) -> bool:
         """Return whether it has moved a failing service forward, at that time or later."""
-        is_later = moment(self.record.at) >= failed_at
+        is_later = parse_seconds(self.record.at) >= failed_at
         return is_later and self.was_unhealthy and not self.record.back
 
-    def is_intact(self, service: Service) -> bool:
+    def matches_task_template(self, service: Service) -> bool:
         """Return whether the task template, apart from secrets, still matches the record."""
-        return service.has_frame(self.record.frame)
+        return service.matches_template_hash(self.record.frame)
+
+    is_intact = matches_task_template  # released name
 
     def was_sent(self, service: Service) -> bool:
         """Return whether a service update has started since the record was written.

@@ -11,7 +11,7 @@ from typing import Any
 
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Fate, GenerationView, Gone
+from bridge.model.stored.leased import GenerationView, Gone, LookupResult
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import (
     Document,
@@ -32,7 +32,8 @@ from bridge.model.versions.source import Source
 Json = dict[str, Any]
 
 _PLAIN_TYPES = {
-    noun.__name__: noun for noun in (RoleDocument, IssuerDocument, Unreadable, Life, Gone, Unknown)
+    value_type.__name__: value_type
+    for value_type in (RoleDocument, IssuerDocument, Unreadable, Life, Gone, Unknown)
 }
 """The types whose fields are all JSON values or a ``Reason``, by class name."""
 
@@ -61,7 +62,7 @@ class Snapshot:
 def write_view(view: VaultView) -> Json:
     """Return a view as JSON values."""
     paths = [
-        [source_label(source), _write_value(document), view.asked_at(source)]
+        [source_label(source), _write_value(document), view.queried_at(source)]
         for source, document in view.paths.items()
     ]
     generations = {
@@ -101,8 +102,12 @@ def read_memory(raw: Mapping[str, Any]) -> Memory:
     backoffs = {str(key): _read_backoff(*values) for key, values in raw["backoffs"].items()}
     vanished = {str(key): float(at) for key, at in raw["vanished"].items()}
     values = frozenset(map(str, raw.get("values", ())))
-    fates = {str(key): _read_fate(life) for key, life in raw.get("lives", {}).items()}
-    lives = {key: fate for key, fate in fates.items() if isinstance(fate, Life)}
+    fates = {str(key): _read_lookup_result(life) for key, life in raw.get("lives", {}).items()}
+    lives = {
+        key: lookup_result
+        for key, lookup_result in fates.items()
+        if isinstance(lookup_result, Life)
+    }
     return Memory(vanished=vanished, backoffs=backoffs, values=values, lives=lives)
 
 
@@ -118,7 +123,9 @@ def read_view(raw: Mapping[str, Any]) -> VaultView:
         source = read_source(label)
         paths[source], queried_at[source] = _read_document(document), float(at)
     generations = {
-        str(secret_id): GenerationView(float(at), _read_fate(lease), _read_fate(custody))
+        str(secret_id): GenerationView(
+            float(at), _read_lookup_result(lease), _read_lookup_result(custody)
+        )
         for secret_id, (at, lease, custody) in raw["generations"].items()
     }
     again = raw["again"]
@@ -131,7 +138,7 @@ def read_view(raw: Mapping[str, Any]) -> VaultView:
     )
 
 
-def _write_value(value: Document | Unreadable | Fate) -> list[Any]:
+def _write_value(value: Document | Unreadable | LookupResult) -> list[Any]:
     """Return a value's class name, followed by its fields in order."""
     values: list[Any]
     match value:
@@ -147,7 +154,9 @@ def _write_value(value: Document | Unreadable | Fate) -> list[Any]:
     return [type(value).__name__, *values]
 
 
-def _field_values(value: Unreadable | RoleDocument | IssuerDocument | Fate | Backoff) -> list[Any]:
+def _field_values(
+    value: Unreadable | RoleDocument | IssuerDocument | LookupResult | Backoff,
+) -> list[Any]:
     return [getattr(value, attribute.name) for attribute in fields(value)]
 
 
@@ -177,11 +186,11 @@ def _read_document(raw: list[Any]) -> Document | Unreadable:
     return document
 
 
-def _read_fate(raw: list[Any]) -> Fate:
-    fate = _read_plain(raw)
-    if not isinstance(fate, Life | Gone | Unknown):
+def _read_lookup_result(raw: list[Any]) -> LookupResult:
+    lookup_result = _read_plain(raw)
+    if not isinstance(lookup_result, Life | Gone | Unknown):
         raise TypeError("no fate")
-    return fate
+    return lookup_result
 
 
 def _read_plain(raw: list[Any]) -> object:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 
-class Unchecked(StrEnum):
+class UncheckedCause(StrEnum):
     """Why nobody would notice that the database refuses a credential which has a ``precheck``."""
 
     NO_PASSWORD = "NoPassword"  # noqa: S105 - no password
@@ -19,9 +19,9 @@ class Unchecked(StrEnum):
 
 
 _MESSAGES = {
-    Unchecked.NO_PASSWORD: "`precheck` has no password for it, since it was issued before the"
+    UncheckedCause.NO_PASSWORD: "`precheck` has no password for it, since it was issued before the"
     " leading bridge started or before `precheck` was set",
-    Unchecked.INCONCLUSIVE: "the database has neither accepted nor refused the last login of"
+    UncheckedCause.INCONCLUSIVE: "the database has neither accepted nor refused the last login of"
     " `precheck`",
-    Unchecked.NO_BRIDGE: "only a running bridge repeats `precheck`",
+    UncheckedCause.NO_BRIDGE: "only a running bridge repeats `precheck`",
 }

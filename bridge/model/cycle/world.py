@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from bridge.model.configuration.probe import Verification, Verified
+from bridge.model.configuration.probe import Verification, VerificationResult
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 
@@ -24,5 +24,5 @@ class World:
 
     vault: VaultView
     swarm: SwarmView
-    verified: Mapping[Verification, Verified] = field(default_factory=dict)
+    verified: Mapping[Verification, VerificationResult] = field(default_factory=dict)
     refused_logins: Mapping[str, str] = field(default_factory=dict, kw_only=True)

@@ -122,14 +122,14 @@ class Event(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class About:
+class EventDefinition:
     """The definition of one log event.
 
     Attributes:
         level: ``info``, ``warning``, ``error`` or ``debug``; two levels if it depends on the
-            reason; ``-`` for ``RECORDED_ONLY``.
+            reason; ``-`` for ``EVIDENCE_ONLY_EVENTS``.
         meaning: The description in the reference.
-        has: The fields that this event always has, in addition to ``EVERY_LINE``.
+        has: The fields that this event always has, in addition to ``COMMON_FIELDS``.
     """
 
     level: str
@@ -141,283 +141,309 @@ _VERSION = ("secret", "version", "rotation", "reason", "message")
 _ROLL = ("secret", "service", "rotation", "reason", "message")
 _FAILURE = ("reason", "wanted", "message")
 
-EVENTS: Mapping[Event, About] = {
-    Event.MIRRORED: About("info", "a version of Vault became a Docker secret", _VERSION),
-    Event.ALREADY_MIRRORED: About(
+EVENTS: Mapping[Event, EventDefinition] = {
+    Event.MIRRORED: EventDefinition("info", "a version of Vault became a Docker secret", _VERSION),
+    Event.ALREADY_MIRRORED: EventDefinition(
         "info", "a Docker secret with the same bytes exists already, so none was made", _VERSION
     ),
-    Event.MINTED: About(
+    Event.MINTED: EventDefinition(
         "info or warning",
         "Vault issued a credential, and it became a Docker secret;"
         " a warning where the former credential had vanished",
         _VERSION,
     ),
-    Event.PRUNED: About("info", "a Docker secret that nothing needs was removed", _VERSION),
-    Event.STRAY_REMOVED: About(
+    Event.PRUNED: EventDefinition(
+        "info", "a Docker secret that nothing needs was removed", _VERSION
+    ),
+    Event.STRAY_REMOVED: EventDefinition(
         "info",
         "a single file was removed: of a destroyed version, or of none, as after a crash",
         ("secret", "docker_secret", "reason", "message"),
     ),
-    Event.ALIAS_SWITCHED: About("info", "the aliases of a secret now hold this version", _VERSION),
-    Event.UNUSED: About(
+    Event.ALIAS_SWITCHED: EventDefinition(
+        "info", "the aliases of a secret now hold this version", _VERSION
+    ),
+    Event.UNUSED: EventDefinition(
         "info",
         "no task uses this version; you can revoke the values that the newest version replaced",
         _VERSION,
     ),
-    Event.ADOPTED: About(
+    Event.ADOPTED: EventDefinition(
         "info", "a Docker secret that was made by hand is managed from now on", _VERSION
     ),
-    Event.CONTENT_DATED: About(
+    Event.CONTENT_DATED: EventDefinition(
         "info", "the date from which the age of a mirrored version counts is corrected", _VERSION
     ),
-    Event.ROLLING: About("info", "a service is updated from `former` to `version`", _ROLL),
-    Event.ROLLING_BACK: About(
+    Event.ROLLING: EventDefinition(
+        "info", "a service is updated from `former` to `version`", _ROLL
+    ),
+    Event.ROLLING_BACK: EventDefinition(
         "warning",
         "a service is updated back to `version`; `rotation` is that of the version it leaves",
         _ROLL,
     ),
-    Event.UPDATER_WOKEN: About(
+    Event.UPDATER_WOKEN: EventDefinition(
         "warning",
         "the bridge made an update continue that a lost node or a regular exit had stopped",
         ("service", "reason", "message"),
     ),
-    Event.MOVED_BY_OTHERS: About(
+    Event.MOVED_BY_OTHERS: EventDefinition(
         "-",
         "a service got or lost a version without the bridge; only as an act of a record. `rotation`"
         " is that of the newest version in use; `unused` means that no service has the secret now",
     ),
-    Event.CONVERGED: About("info", "one service has converged on a version", _VERSION),
-    Event.GOOD: About("info", "every service runs it and has stayed up on a version", _VERSION),
-    Event.SET_ASIDE: About(
+    Event.CONVERGED: EventDefinition("info", "one service has converged on a version", _VERSION),
+    Event.GOOD: EventDefinition(
+        "info", "every service runs it and has stayed up on a version", _VERSION
+    ),
+    Event.SET_ASIDE: EventDefinition(
         "warning",
         "a version is set aside: `service`, or every service, no longer uses it",
         _VERSION,
     ),
-    Event.STALE_DEPLOY: About(
+    Event.STALE_DEPLOY: EventDefinition(
         "warning",
         "a deploy gave a service the retired version in the message; `version` is the newest",
         _ROLL,
     ),
-    Event.RELEASE_ROLLED_BACK: About(
+    Event.RELEASE_ROLLED_BACK: EventDefinition(
         "warning", "Swarm rolled back a deploy that named a retired version", _ROLL
     ),
-    Event.BLOCKED: About(
+    Event.BLOCKED: EventDefinition(
         "info", "no task of a roll could start; the version is not the cause", _VERSION
     ),
-    Event.CUSTODY_PERMANENT: About(
+    Event.CUSTODY_PERMANENT: EventDefinition(
         "info", "the token that holds a lease was made permanent", _VERSION
     ),
-    Event.CUSTODY_RENEWED: About("info", "the token that holds a lease was renewed", _VERSION),
-    Event.LEASE_RENEWED: About("info", "a lease was renewed", _VERSION),
-    Event.RETIRING: About("info", "a credential is not renewed any more", _VERSION),
-    Event.LEASE_SHORTENED: About("info", "a lease was shortened to `lease.grace`", _VERSION),
-    Event.LEASE_REVOKED: About("info", "a lease was revoked", _VERSION),
-    Event.CUSTODY_REVOKED: About(
+    Event.CUSTODY_RENEWED: EventDefinition(
+        "info", "the token that holds a lease was renewed", _VERSION
+    ),
+    Event.LEASE_RENEWED: EventDefinition("info", "a lease was renewed", _VERSION),
+    Event.RETIRING: EventDefinition("info", "a credential is not renewed any more", _VERSION),
+    Event.LEASE_SHORTENED: EventDefinition(
+        "info", "a lease was shortened to `lease.grace`", _VERSION
+    ),
+    Event.LEASE_REVOKED: EventDefinition("info", "a lease was revoked", _VERSION),
+    Event.CUSTODY_REVOKED: EventDefinition(
         "info or warning",
         "the token that held a lease was revoked; a warning where the lease had vanished",
         _VERSION,
     ),
-    Event.STATIC_ROLE_ROTATED: About("info", "Vault was told to rotate a static role", _VERSION),
-    Event.CERTIFICATE_REVOKED: About("info", "a certificate was revoked", _VERSION),
-    Event.CREDENTIAL_ENDED: About(
+    Event.STATIC_ROLE_ROTATED: EventDefinition(
+        "info", "Vault was told to rotate a static role", _VERSION
+    ),
+    Event.CERTIFICATE_REVOKED: EventDefinition("info", "a certificate was revoked", _VERSION),
+    Event.CREDENTIAL_ENDED: EventDefinition(
         "info", "a credential is confirmed to be expired or revoked", _VERSION
     ),
-    Event.LOOKING_AGAIN: About(
+    Event.LOOKING_AGAIN: EventDefinition(
         "info",
         "something changed meanwhile: nothing was done, and the next cycle decides again",
         _FAILURE,
     ),
-    Event.REFUSED: About("warning", "the content of a version cannot be used", _FAILURE),
-    Event.FAILED: About("warning", "an action failed and will be retried", _FAILURE),
-    Event.WISH_DONE: About(
+    Event.REFUSED: EventDefinition("warning", "the content of a version cannot be used", _FAILURE),
+    Event.FAILED: EventDefinition("warning", "an action failed and will be retried", _FAILURE),
+    Event.WISH_DONE: EventDefinition(
         "info", "an operator's command was carried out", ("secret", "reason", "message")
     ),
-    Event.WISH_REFUSED: About(
+    Event.WISH_REFUSED: EventDefinition(
         "warning", "an operator's command cannot be carried out", ("secret", "reason", "message")
     ),
-    Event.NOTED: About(
+    Event.NOTED: EventDefinition(
         "debug", "the bridge wrote a mark that only it reads", ("reason", "message")
     ),
-    Event.STATE: About(
+    Event.STATE: EventDefinition(
         "info",
         "the state of a secret changed; one line with `count` where more than five changed alike."
         " A secret that is held has `held` instead, and `no_longer_held` when that ends",
         ("state", "reason"),
     ),
-    Event.HELD: About(
+    Event.HELD: EventDefinition(
         "warning",
         "a change is held; one line with `count` where more than five are held alike",
         ("reason", "message"),
     ),
-    Event.NO_LONGER_HELD: About("info", "a hold was lifted", ("reason",)),
-    Event.FORCED: About(
+    Event.NO_LONGER_HELD: EventDefinition("info", "a hold was lifted", ("reason",)),
+    Event.FORCED: EventDefinition(
         "warning",
         "a roll begins in spite of windows and limits, since a credential expires soon",
         ("reason", "message"),
     ),
-    Event.FIELDS_SHARED: About(
+    Event.FIELDS_SHARED: EventDefinition(
         "warning",
         "several files of a service share owner and mode",
         ("reason", "message"),
     ),
-    Event.TEMPLATING_ENDS: About(
+    Event.TEMPLATING_ENDS: EventDefinition(
         "warning",
         "the next version no longer has a template driver",
         ("reason", "message"),
     ),
-    Event.OVERDUE: About(
+    Event.OVERDUE: EventDefinition(
         "warning",
         "content in use is older than `max_age`; one line with `count` where more than five are",
         ("reason", "message"),
     ),
-    Event.STARTED: About("info", "the service starts", ("program_version", "secrets")),
-    Event.STOPPED: About("info", "the bridge was stopped, and exits"),
-    Event.LEADS: About("info", "this bridge leads from now on"),
-    Event.STANDS_BY: About(
+    Event.STARTED: EventDefinition("info", "the service starts", ("program_version", "secrets")),
+    Event.STOPPED: EventDefinition("info", "the bridge was stopped, and exits"),
+    Event.LEADS: EventDefinition("info", "this bridge leads from now on"),
+    Event.STANDS_BY: EventDefinition(
         "info", "another bridge leads; this one follows, and takes over from it", ("leader",)
     ),
-    Event.LOGIN_REFUSED: About(
+    Event.LOGIN_REFUSED: EventDefinition(
         "warning", "this bridge stands by, and Vault refuses its login", ("message",)
     ),
-    Event.CONFIGURATION_WARNING: About(
+    Event.CONFIGURATION_WARNING: EventDefinition(
         "warning",
         "the configuration has something that is valid but probably a mistake",
         ("message",),
     ),
-    Event.CONFIGURATION_RELOADED: About("info", "the configuration was read again, on SIGHUP"),
-    Event.CONFIGURATION_REJECTED: About(
+    Event.CONFIGURATION_RELOADED: EventDefinition(
+        "info", "the configuration was read again, on SIGHUP"
+    ),
+    Event.CONFIGURATION_REJECTED: EventDefinition(
         "warning", "the new configuration is invalid; the current one stays in force", ("message",)
     ),
-    Event.SWARM_UNREACHABLE: About("warning", "the swarm gives no usable answer", ("message",)),
-    Event.KEEPING_LEASES: About(
+    Event.SWARM_UNREACHABLE: EventDefinition(
+        "warning", "the swarm gives no usable answer", ("message",)
+    ),
+    Event.KEEPING_LEASES: EventDefinition(
         "warning",
         "the swarm is away: the deadline for its return, and whether this bridge renews leases",
         ("message",),
     ),
-    Event.CYCLE_CANCELLED: About("warning", "a cycle was cancelled before its end", ("message",)),
-    Event.CYCLE_FAILED: About(
+    Event.CYCLE_CANCELLED: EventDefinition(
+        "warning", "a cycle was cancelled before its end", ("message",)
+    ),
+    Event.CYCLE_FAILED: EventDefinition(
         "error", "a cycle failed with an unexpected error; the next one starts afresh", ("error",)
     ),
-    Event.CYCLES_RESUMED: About("info", "cycles succeed again"),
-    Event.CLOCK_SET: About(
+    Event.CYCLES_RESUMED: EventDefinition("info", "cycles succeed again"),
+    Event.CLOCK_SET: EventDefinition(
         "warning", "somebody set the wall clock; timers go on unchanged", ("seconds",)
     ),
-    Event.EVENTS_NOT_GRANTED: About(
+    Event.EVENTS_NOT_GRANTED: EventDefinition(
         "warning",
         "the engine's events cannot be read, so the bridge sees changes by others later",
         ("message",),
     ),
-    Event.EVENTS_FAILED: About(
+    Event.EVENTS_FAILED: EventDefinition(
         "error",
         "reading the engine's events failed with an unexpected error; it is restarted",
         ("error",),
     ),
-    Event.VAULT_WATCH_FAILED: About(
+    Event.VAULT_WATCH_FAILED: EventDefinition(
         "error", "watching Vault met an unexpected error; it continues", ("error",)
     ),
-    Event.VAULT_THROTTLED: About(
+    Event.VAULT_THROTTLED: EventDefinition(
         "warning", "Vault answered 429, so the bridge polls more slowly for a while", ("message",)
     ),
-    Event.REQUESTS_FOLLOWED: About(
+    Event.REQUESTS_FOLLOWED: EventDefinition(
         "info", "what is written to `vault.requests` from now on is carried out", ("message",)
     ),
-    Event.REQUESTS_UNREADABLE: About("warning", "`vault.requests` cannot be read", ("message",)),
-    Event.REQUEST_DONE: About("info", "a request in Vault was carried out", ("message",)),
-    Event.REQUEST_REFUSED: About(
+    Event.REQUESTS_UNREADABLE: EventDefinition(
+        "warning", "`vault.requests` cannot be read", ("message",)
+    ),
+    Event.REQUEST_DONE: EventDefinition("info", "a request in Vault was carried out", ("message",)),
+    Event.REQUEST_REFUSED: EventDefinition(
         "warning", "a request in Vault was refused or skipped", ("message",)
     ),
-    Event.TRIGGERED: About("info", "`poll.trigger` was written", ("message",)),
-    Event.TRIGGER_UNREADABLE: About(
+    Event.TRIGGERED: EventDefinition("info", "`poll.trigger` was written", ("message",)),
+    Event.TRIGGER_UNREADABLE: EventDefinition(
         "warning", "`poll.trigger` cannot be read; polling continues", ("message",)
     ),
-    Event.TOKEN_ENDING: About(
+    Event.TOKEN_ENDING: EventDefinition(
         "warning", "Vault has cut a renewal of the bridge's token file short", ("message",)
     ),
-    Event.HEALTH_NOT_SERVED: About(
+    Event.HEALTH_NOT_SERVED: EventDefinition(
         "warning",
         "`vault-bridge health` does not reach this bridge: another one of the instance runs here",
         ("message",),
     ),
-    Event.OUTLET_FAILED: About(
+    Event.OUTLET_FAILED: EventDefinition(
         "error",
         "something could not be published; rotations are not affected",
         ("outlet", "error"),
     ),
-    Event.HTTP_LISTENING: About("info", "the bridge answers over HTTP", ("address",)),
-    Event.HTTP_FAILED: About(
+    Event.HTTP_LISTENING: EventDefinition("info", "the bridge answers over HTTP", ("address",)),
+    Event.HTTP_FAILED: EventDefinition(
         "error", "the bridge cannot answer over HTTP; it retries, and rotations go on", ("message",)
     ),
-    Event.HTTP_FILE_REJECTED: About(
+    Event.HTTP_FILE_REJECTED: EventDefinition(
         "warning",
         "a file of `http` changed and cannot be used; its former content stays in use",
         ("message",),
     ),
-    Event.HTTP_PAGE_FAILED: About(
+    Event.HTTP_PAGE_FAILED: EventDefinition(
         "error", "an answer over HTTP failed with an unexpected error", ("error", "path")
     ),
-    Event.HTTP_SERVER_FAILED: About(
+    Event.HTTP_SERVER_FAILED: EventDefinition(
         "error", "the HTTP server met an unexpected error; it continues", ("error",)
     ),
-    Event.AUDIT: About(
+    Event.AUDIT: EventDefinition(
         "info",
         "a record of the evidence; text has no records, but a line for each act that has no other",
         ("record",),
     ),
-    Event.ASKED: About("-", "an operator gave a command; only as an act of a record"),
-    Event.AUDIT_UNWRITABLE: About(
+    Event.ASKED: EventDefinition("-", "an operator gave a command; only as an act of a record"),
+    Event.AUDIT_UNWRITABLE: EventDefinition(
         "error", "records of the evidence cannot be written to `audit.file`", ("message",)
     ),
-    Event.AUDIT_WRITABLE: About("info", "all records of the evidence are in the file again"),
-    Event.AUDIT_UNSIGNED: About(
+    Event.AUDIT_WRITABLE: EventDefinition(
+        "info", "all records of the evidence are in the file again"
+    ),
+    Event.AUDIT_UNSIGNED: EventDefinition(
         "warning", "Vault does not sign the evidence; the bridge retries", ("message",)
     ),
-    Event.AUDIT_GAP: About(
+    Event.AUDIT_GAP: EventDefinition(
         "error", "the audit file ends before what this bridge has written", ("message",)
     ),
-    Event.NOTIFICATION_FAILED: About(
+    Event.NOTIFICATION_FAILED: EventDefinition(
         "warning",
         "a receiver does not accept notifications; logged once until it does, and retried",
         ("receiver", "message"),
     ),
-    Event.NOTIFICATIONS_DROPPED: About(
+    Event.NOTIFICATIONS_DROPPED: EventDefinition(
         "warning",
         "too many notifications wait for a receiver, so the bridge drops new ones",
         ("receiver", "message"),
     ),
-    Event.NOTIFICATIONS_RESUMED: About(
+    Event.NOTIFICATIONS_RESUMED: EventDefinition(
         "info", "a receiver accepts notifications again", ("receiver",)
     ),
-    Event.STATUS_WRITE_FAILED: About(
+    Event.STATUS_WRITE_FAILED: EventDefinition(
         "warning",
         "the status in Vault cannot be written; it is retried, and rotations are not affected",
         ("message",),
     ),
-    Event.STATUS_WRITE_RESUMED: About("info", "the status in Vault is up to date again"),
-    Event.UNEXPECTED_ERROR: About("error", "a command failed with an unexpected error", ("error",)),
-    Event.GUARD_LISTENING: About(
+    Event.STATUS_WRITE_RESUMED: EventDefinition("info", "the status in Vault is up to date again"),
+    Event.UNEXPECTED_ERROR: EventDefinition(
+        "error", "a command failed with an unexpected error", ("error",)
+    ),
+    Event.GUARD_LISTENING: EventDefinition(
         "info",
         "the guard answers on its socket; with a `message` if it has taken the socket back",
         ("program_version", "address"),
     ),
-    Event.GUARD_REFUSED: About(
+    Event.GUARD_REFUSED: EventDefinition(
         "warning",
         "the guard refused a request, and changed nothing",
         ("rule", "path", "message"),
     ),
-    Event.GUARD_ALLOWED: About(
+    Event.GUARD_ALLOWED: EventDefinition(
         "info",
         "the guard sends a write to the engine; with `count`, it has sent so many plain renewals of"
         " the leader's lease",
         ("write", "object", "path"),
     ),
-    Event.GUARD_WRITE_FAILED: About(
+    Event.GUARD_WRITE_FAILED: EventDefinition(
         "info",
         "the engine refused a write that the guard had allowed, or did not confirm it",
         ("object", "path", "status"),
     ),
 }
 
-RECORDED_ONLY = frozenset(event for event, about in EVENTS.items() if about.level == "-")
+EVIDENCE_ONLY_EVENTS = frozenset(event for event, about in EVENTS.items() if about.level == "-")
 """The events that appear only as the ``act`` of an evidence record, not as log lines."""
 
 FIELDS: Mapping[str, tuple[str, str]] = {
@@ -461,5 +487,9 @@ FIELDS: Mapping[str, tuple[str, str]] = {
 }
 """The type and description of every field that a log line may have."""
 
-EVERY_LINE = ("timestamp", "level", "event", "instance", "bridge")
+COMMON_FIELDS = ("timestamp", "level", "event", "instance", "bridge")
 """The fields that every log line has."""
+
+
+# Former names, which are released.
+About = EventDefinition

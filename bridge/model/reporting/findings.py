@@ -70,7 +70,7 @@ def _with_rules(text: str, rules: tuple[Rule, ...]) -> _WithRules:
     return message
 
 
-def to_grant(*rules: Rule) -> str:
+def missing_rules_suffix(*rules: Rule) -> str:
     """Return a message suffix that lists the rules missing from a policy.
 
     Append it with ``+``: the finding then has the rules as ``missing``. An f-string drops them.
@@ -83,3 +83,7 @@ def to_grant(*rules: Rule) -> str:
 def lacks_rights(finding: Finding) -> bool:
     """Return whether a finding requires an update of the Vault policy."""
     return bool(finding.missing) and finding.level in {Level.WARNING, Level.ERROR}
+
+
+# Former names, which are released.
+to_grant = missing_rules_suffix

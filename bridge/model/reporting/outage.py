@@ -45,9 +45,11 @@ class Outage:
     credentials: tuple[KeptCredential, ...] = ()
 
     @property
-    def renews(self) -> bool:
+    def renews_leases(self) -> bool:
         """Whether this bridge knows leases, which a restart would make it forget."""
         return any(credential.renewed for credential in self.credentials)
+
+    renews = renews_leases  # released name
 
     @property
     def deadlines(self) -> dict[str, float]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.model.reporting.outage import Outage
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Unreadable
 
 
@@ -23,14 +23,14 @@ class Health:
 
 
 @dataclass(frozen=True, slots=True)
-class Ailment:
+class HealthProblem:
     """The state of a bridge that a restart would help, such as ``stuck``, and its cause."""
 
     state: str
     cause: str
 
 
-STUCK = 180.0
+STUCK_AFTER_SECONDS = 180.0
 """Seconds without a heartbeat, beyond the planned pause, after which a bridge counts as stuck.
 
 Requests time out after 30 s, and a manager without a leader answers after 20 s. This limit allows
@@ -39,7 +39,7 @@ several such requests in a row.
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Vitals:
+class HeartbeatRecord:
     """The latest heartbeat of a bridge.
 
     Attributes:
@@ -63,7 +63,7 @@ class Vitals:
     outage: Outage | None = None
 
 
-def judge(vitals: Vitals, age: float) -> Health:
+def health_status(vitals: HeartbeatRecord, age: float) -> Health:
     """Return a bridge's health.
 
     An unreachable server does not make the bridge unhealthy, since a restarted bridge would wait
@@ -73,9 +73,9 @@ def judge(vitals: Vitals, age: float) -> Health:
     Args:
         age: Seconds since the last heartbeat.
     """
-    if ailment := ailment_of(vitals, age):
-        return Health(healthy=False, message=f"{ailment.state}: {ailment.cause}")
-    if vitals.outage and vitals.outage.renews:
+    if problem := health_problem(vitals, age):
+        return Health(healthy=False, message=f"{problem.state}: {problem.cause}")
+    if vitals.outage and vitals.outage.renews_leases:
         return Health(healthy=True, message=f"waits, and renews leases: {vitals.trouble}")
     if vitals.trouble:
         prefix = "" if vitals.cycles else "no cycle has run yet: "
@@ -89,39 +89,48 @@ def judge(vitals: Vitals, age: float) -> Health:
     return Health(healthy=True, message="; ".join(parts))
 
 
-def ailment_of(vitals: Vitals, age: float) -> Ailment | None:
+def health_problem(vitals: HeartbeatRecord, age: float) -> HealthProblem | None:
     """Return why a bridge is unhealthy, ``age`` seconds after its heartbeat; None if it is not."""
-    if vitals.outage and vitals.outage.renews:
+    if vitals.outage and vitals.outage.renews_leases:
         return None  # however long the cycle hangs: a restarted bridge would not know these leases
-    if age > vitals.pause + STUCK:
+    if age > vitals.pause + STUCK_AFTER_SECONDS:
         due = f"the next one was due after {vitals.pause:.0f} s"
-        return Ailment("stuck", f"no sign of life for {age:.0f} s, and {due}")
+        return HealthProblem("stuck", f"no sign of life for {age:.0f} s, and {due}")
     if vitals.unfit:
-        return Ailment("unfit", vitals.unfit)
+        return HealthProblem("unfit", vitals.unfit)
     return None
 
 
-def is_first_look(view: VaultView) -> bool:
+def is_first_read_pending(view: VaultView) -> bool:
     """Return whether the first read of Vault has produced neither an answer nor an error yet."""
-    return bool(view.paths) and all(document == NOT_YET for document in view.paths.values())
+    return bool(view.paths) and all(document == NOT_READ_YET for document in view.paths.values())
 
 
-def words_of_vault(view: VaultView) -> str:
+def vault_problem_message(view: VaultView) -> str:
     """Return a message if all of Vault is unusable or not yet read; otherwise an empty string.
 
     Errors of single paths are left to ``status``.
     """
     if outage := vault_outage(view):
         return f"Vault cannot be used: {outage.message}"
-    return "the first look at Vault is under way" if is_first_look(view) else ""
+    return "the first look at Vault is under way" if is_first_read_pending(view) else ""
 
 
 def vault_outage(view: VaultView) -> Unreadable | None:
     """Return the error that makes all of Vault unusable, if there is one."""
     errors = [
-        result for result in view.paths.values() if isinstance(result, Unreadable) and result.away
+        result
+        for result in view.paths.values()
+        if isinstance(result, Unreadable) and result.is_vault_unavailable
     ]
     outage = next((result for result in errors if result.everywhere), None)
     if outage is None and errors and len(errors) == len(view.paths):
-        outage = next((result for result in errors if result != NOT_YET), None)
+        outage = next((result for result in errors if result != NOT_READ_YET), None)
     return outage
+
+
+# Former names, which are released.
+Vitals = HeartbeatRecord
+judge = health_status
+is_first_look = is_first_read_pending
+words_of_vault = vault_problem_message

@@ -15,7 +15,7 @@ from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, INSTANCE, LAYOUT,
 
 _STACK_LABELS = "com.docker.stack."
 
-_MOST_RECORDED = 200
+_MAX_RECORDED_ALIASES = 200
 """Most aliases that a version records; only repeated rollbacks give it several."""
 
 
@@ -79,10 +79,10 @@ def read_former_aliases(label: str) -> Mapping[str, str]:
 
 def former_aliases_label(recorded: Mapping[str, str], new: Mapping[str, str]) -> str:
     """Return the ``aliased`` label with further aliases; both arguments map ids to files."""
-    return json.dumps(dict([*recorded.items(), *new.items()][-_MOST_RECORDED:]))
+    return json.dumps(dict([*recorded.items(), *new.items()][-_MAX_RECORDED_ALIASES:]))
 
 
-def labels_of_others(labels: Mapping[str, str]) -> dict[str, str]:
+def foreign_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the labels of an alias that its successor gets too, such as Portainer's for access.
 
     A stack's are left out, since ``docker stack rm`` would remove the alias.
@@ -94,15 +94,15 @@ def labels_of_others(labels: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def write_others(labels: Mapping[str, str]) -> str | None:
+def write_foreign_labels(labels: Mapping[str, str]) -> str | None:
     """Return the label ``others.<alias>``, given the alias's labels; None if it needs none."""
-    others = labels_of_others(labels)
+    others = foreign_labels(labels)
     return json.dumps(others, sort_keys=True, ensure_ascii=False) if others else None
 
 
-def read_others(label: str) -> dict[str, str]:
-    """Parse the output of ``write_others``; empty if the label is damaged."""
+def read_foreign_labels(label: str) -> dict[str, str]:
+    """Parse the output of ``write_foreign_labels``; empty if the label is damaged."""
     try:
-        return labels_of_others({key: str(value) for key, value in json.loads(label).items()})
+        return foreign_labels({key: str(value) for key, value in json.loads(label).items()})
     except (ValueError, AttributeError):
         return {}

@@ -9,12 +9,12 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.labels import PREFIX
 
 AUDIT = f"{PREFIX}audit"
 
-START = "0" * 64
+FIRST_PREVIOUS_HASH = "0" * 64
 """The previous-record hash of the first record in a chain."""
 
 
@@ -35,7 +35,7 @@ class AuditHead:
     """
 
     seq: int = 0
-    hash: str = START
+    hash: str = FIRST_PREVIOUS_HASH
     at: str = ""
     bridge: str = ""
     signed: int = 0
@@ -69,5 +69,5 @@ class AuditHead:
                 holds=bool(raw.get("holds")),
                 lost=bool(raw.get("lost")),
             )
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return None

@@ -10,8 +10,8 @@ import json
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from bridge.errors import NOT_UNDERSTOOD
-from bridge.model.text.times import instant
+from bridge.errors import PARSE_ERRORS
+from bridge.model.text.times import parse_nanoseconds
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +37,7 @@ class ContentDates:
             ageless: Files to ignore, unless there are no others.
         """
         counted = [file for file in files if file not in ageless] or list(files)
-        oldest = min(sorted(counted), key=lambda file: instant(files[file]))
+        oldest = min(sorted(counted), key=lambda file: parse_nanoseconds(files[file]))
         return cls(files, oldest)
 
     @property
@@ -47,7 +47,7 @@ class ContentDates:
 
     def is_older_than(self, time: str) -> bool:
         """Return whether the content existed before an RFC 3339 time."""
-        return instant(self.created) < instant(time)
+        return parse_nanoseconds(self.created) < parse_nanoseconds(time)
 
     def write(self) -> str:
         """Return the label's value."""
@@ -61,9 +61,9 @@ class ContentDates:
             label = json.loads(text)
             files, oldest = label["files"], label["oldest"]
             for time in files.values():
-                instant(time)
+                parse_nanoseconds(time)
             if oldest not in files:
                 return None
             return cls(files, oldest, label.get("unchanged") is True)
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return None

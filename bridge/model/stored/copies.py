@@ -14,14 +14,14 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from bridge.errors import NOT_UNDERSTOOD
-from bridge.model.stored.docker_secret import SECRET, DockerSecret, shared
+from bridge.errors import PARSE_ERRORS
+from bridge.model.stored.docker_secret import SECRET, DockerSecret, intern_secret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
 
 
 @dataclass(frozen=True, slots=True)
-class Copy(DockerSecret):
+class LabelCopy(DockerSecret):
     """A version's Docker secret without its value, as another one keeps it in a label.
 
     Attributes:
@@ -32,7 +32,7 @@ class Copy(DockerSecret):
     removed: ClassVar[bool] = True
 
 
-def write_copy(secret: Copy) -> str:
+def write_copy(secret: LabelCopy) -> str:
     """Return the value of the label that holds a copy of a version's Docker secret."""
     copy = {
         "revision": secret.revision,
@@ -44,11 +44,11 @@ def write_copy(secret: Copy) -> str:
     return json.dumps(copy, sort_keys=True, ensure_ascii=False)
 
 
-def read_copy(version_id: str, text: str) -> Copy | None:
+def read_copy(version_id: str, text: str) -> LabelCopy | None:
     """Parse the output of ``write_copy``; return None if it is damaged."""
     try:
         copy = json.loads(text)
-        return Copy(
+        return LabelCopy(
             version_id,
             str(copy["name"]),
             float(copy["created"]),
@@ -56,15 +56,15 @@ def read_copy(version_id: str, text: str) -> Copy | None:
             str(copy["driver"]),
             revision=int(copy["revision"]),
         )
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return None
 
 
 def latest_copies(
     keepers: Iterable[Mapping[str, str]], ignored_ids: Collection[str] = ()
-) -> dict[str, Copy]:
+) -> dict[str, LabelCopy]:
     """Return the latest copy of each version by its id, given the labels of their keepers."""
-    latest: dict[str, Copy] = {}
+    latest: dict[str, LabelCopy] = {}
     for labels in keepers:
         for label, text in labels.items():
             if not label.startswith(COPY):
@@ -106,7 +106,7 @@ def removed_versions(
         return []
     existing = {_key(version) for version in map(SecretVersion.read, secrets) if version}
     removed = []
-    for copy in map(shared, copies.values()):
+    for copy in map(intern_secret, copies.values()):
         version = SecretVersion.read(copy)
         if version and _key(version) not in existing:  # or else it was mirrored again
             removed.append(copy)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple
 from weakref import WeakValueDictionary
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.labels import FILE, FILES_OF, INSTANCE, LAYOUT, PARTS, PREFIX, SOURCE
 from bridge.model.versions.names import name_of_file
 
@@ -41,7 +41,7 @@ class DockerSecret:
     removed: ClassVar[bool] = False
 
 
-def shared(secret: DockerSecret) -> DockerSecret:
+def intern_secret(secret: DockerSecret) -> DockerSecret:
     """Intern a Docker secret: return an equal cached object, or cache this one.
 
     Most secrets never change. Successive reads of thousands of them thus share one set of labels,
@@ -83,7 +83,7 @@ def part_labels(labels: Mapping[str, str], file: str) -> dict[str, str]:
     return {**{key: labels[key] for key in _SHARED_LABELS}, FILE: file, **_LAYOUT}
 
 
-def first_labels(
+def first_file_labels(
     labels: Mapping[str, str], file: str, parts: Mapping[str, StoredFile]
 ) -> dict[str, str]:
     """Return the labels of the first file, given the version's.
@@ -107,5 +107,10 @@ def read_parts(labels: Mapping[str, str]) -> dict[str, StoredFile]:
     try:
         entries = json.loads(labels.get(PARTS, "{}")).items()
         return {file: StoredFile(*map(str, part)) for file, part in entries}
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return {}
+
+
+# Former names, which are released.
+shared = intern_secret
+first_labels = first_file_labels

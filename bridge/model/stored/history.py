@@ -8,22 +8,24 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from bridge.model.stored.marks import FAILURES, By, Quarantine
+from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import known_moment, moment
+from bridge.model.text.times import parse_seconds, parse_seconds_or_none
 
 _QUARANTINE_TEXTS = {
-    By.FAILURE: "set aside: it failed",
-    By.SUSPECT: "suspect: it failed, but the cause may lie elsewhere",
-    By.SERVICE: "set aside: the service failed on it, and maybe by its own fault",
-    By.OPERATOR: "set aside by an operator",
-    By.RESTORE: "set aside: Vault was restored from a snapshot of before it",
+    QuarantineCause.FAILURE: "set aside: it failed",
+    QuarantineCause.SUSPECT: "suspect: it failed, but the cause may lie elsewhere",
+    QuarantineCause.SERVICE: "set aside: the service failed on it, and maybe by its own fault",
+    QuarantineCause.OPERATOR: "set aside by an operator",
+    QuarantineCause.RESTORE: "set aside: Vault was restored from a snapshot of before it",
 }
 
 
 def is_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> bool:
     """Return whether a service's quarantine only keeps it on the version that it was adopted on."""
-    return mark.by == By.OPERATOR and any(v.adopted == mark.at for v in versions if v.adopted)
+    return mark.by == QuarantineCause.OPERATOR and any(
+        v.adopted == mark.at for v in versions if v.adopted
+    )
 
 
 def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: str) -> set[str]:
@@ -31,7 +33,7 @@ def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: s
     ids = set()
     for version in versions:
         mark = version.asides.get(service_id)
-        if mark and not version.withdrawn and is_from_adoption(mark, versions):
+        if mark and not version.is_quarantined_for_all and is_from_adoption(mark, versions):
             ids.add(version.id)
     return ids
 
@@ -58,7 +60,7 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class RolloutAttempt:
     """The last rollout of a version to one service. Times are RFC 3339, or empty.
 
     ``started`` is lost once the service has rolled back from a failure. ``untried`` means that the
@@ -73,7 +75,7 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class Setback:
+class QuarantineOrBlock:
     """A description of a quarantine or blocked rollout. An empty ``service_id`` means all."""
 
     service_id: str
@@ -83,7 +85,7 @@ class Setback:
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class RolloutDescription:
     """A description of an open rollout of one secret to one service.
 
     Attributes:
@@ -106,80 +108,105 @@ class VersionHistory:
     version: SecretVersion
 
     @property
-    def attempts(self) -> dict[str, Attempt]:
+    def attempts(self) -> dict[str, RolloutAttempt]:
         """The attempts by service id. The empty id holds a failure that applies to all services."""
         failed = {
             s: quarantine.at
             for s, quarantine in self.version.asides.items()
-            if quarantine.by in FAILURES
+            if quarantine.by in FAILURE_CAUSES
         }
-        return {s: Attempt("", "", at) for s, at in failed.items()} | {
-            s: Attempt(r.at, r.done, failed.get(s, ""), bool(self.version.untried(s)), r.skipped)
+        return {s: RolloutAttempt("", "", at) for s, at in failed.items()} | {
+            s: RolloutAttempt(
+                r.at, r.done, failed.get(s, ""), bool(self.version.untried_record(s)), r.skipped
+            )
             for s, r in self.version.records.items()
         }
 
-    def setbacks(self) -> Iterator[Setback]:
+    def quarantines_and_blocks(self) -> Iterator[QuarantineOrBlock]:
         """Yield the quarantines, then the blocked rollouts."""
         for service_id, quarantine in self.version.asides.items():
-            yield Setback(
+            yield QuarantineOrBlock(
                 service_id, _QUARANTINE_TEXTS[quarantine.by], quarantine.at, quarantine.why
             )
         for service_id, block in self.version.blocks.items():
             tries = f", tried {block.tries} times" if block.tries > 1 else ""
-            yield Setback(service_id, f"is blocked ({block.reason}{tries})", block.at, block.why)
+            yield QuarantineOrBlock(
+                service_id, f"is blocked ({block.reason}{tries})", block.at, block.why
+            )
+
+    setbacks = quarantines_and_blocks  # released name
 
     @property
-    def withdrawal(self) -> Setback | None:
+    def operator_rollback(self) -> QuarantineOrBlock | None:
         """An operator's rollback of all services, if there was one."""
-        for_all = (setback for setback in self.setbacks() if not setback.service_id)
+        for_all = (mark for mark in self.quarantines_and_blocks() if not mark.service_id)
         return next(for_all) if self.version.rolled_back else None
+
+    withdrawal = operator_rollback  # released name
 
     @property
     def reached_a_service(self) -> bool:
         """Whether any service was updated to the version, even if it has since rolled back."""
-        return self.version.begun or any(self.version.quarantined_for)
+        return self.version.has_any_rollout or any(self.version.quarantined_for)
 
     @property
-    def started(self) -> float | None:
+    def started_at(self) -> float | None:
         """When the first service was updated to the version, according to the remaining records."""
-        times = (moment(record.at) for record in self.version.records.values())
+        times = (parse_seconds(record.at) for record in self.version.records.values())
         return min(filter(None, times), default=None)
 
+    started = started_at  # released name
+
     @property
-    def quarantined(self) -> float | None:
+    def quarantined_at(self) -> float | None:
         """When the version was last quarantined."""
         return (
-            max((moment(quarantine.at) for quarantine in self.version.asides.values()), default=0)
+            max(
+                (parse_seconds(quarantine.at) for quarantine in self.version.asides.values()),
+                default=0,
+            )
             or None
         )
 
+    quarantined = quarantined_at  # released name
+
     @property
-    def ended(self) -> float | None:
+    def out_of_use_at(self) -> float | None:
         """When the credential was confirmed invalid or, without one, the version became unused."""
         leased = self.version.leased
-        return known_moment(leased.ended if leased else self.version.unused)
+        return parse_seconds_or_none(leased.ended if leased else self.version.unused)
+
+    ended = out_of_use_at  # released name
 
     @property
-    def changed(self) -> float:
+    def changed_at(self) -> float:
         """When the version was last mirrored, marked good or quarantined."""
-        return max(self.version.created, moment(self.version.good), self.quarantined or 0)
+        return max(self.version.created, parse_seconds(self.version.good), self.quarantined_at or 0)
 
-    def move(self, service_id: str, versions: Iterable[SecretVersion]) -> Move:
+    changed = changed_at  # released name
+
+    def describe_rollout(
+        self, service_id: str, versions: Iterable[SecretVersion]
+    ) -> RolloutDescription:
         """Describe the version's open rollout to a service, given all versions of the secret."""
         record, name = self.version.records[service_id], self.version.docker_name
         before = dict.fromkeys(str(reference["SecretName"]) for reference in record.before)
         newer = (v for v in versions if v.order > self.version.order)
         quarantined = [
-            (v.docker_name, quarantine) for v in newer if (quarantine := v.aside_for(service_id))
+            (v.docker_name, quarantine)
+            for v in newer
+            if (quarantine := v.quarantine_for(service_id))
         ]
         text, failed = name if record.back else f"add {name}", False
         if before:
             text = f"{', '.join(before)} -> {name}"
         elif record.back and quarantined:  # the latest quarantine is why it rolls back
-            other, quarantine = max(quarantined, key=lambda pair: moment(pair[1].at))
-            failed = quarantine.by != By.OPERATOR
+            other, quarantine = max(quarantined, key=lambda pair: parse_seconds(pair[1].at))
+            failed = quarantine.by != QuarantineCause.OPERATOR
             text = f"{name} -> {other}" if failed else f"{other} -> {name}"
-        return Move(text, moment(record.at), record.started, failed)
+        return RolloutDescription(text, parse_seconds(record.at), record.started, failed)
+
+    move = describe_rollout  # released name
 
     def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> Span:
         """Return the period in which the version was valid or, without a lease, in use.
@@ -188,8 +215,18 @@ class VersionHistory:
         """
         version = self.version
         if version.leased:
-            return Span(moment(version.identity.created, version.created), self.ended)
-        ends = [self.ended, *(known_moment(successor.good) for successor in newer)]
-        until = min(filter(None, (*ends, None if in_use else self.quarantined)), default=None)
-        since = min(filter(None, (self.started, known_moment(version.good))), default=0.0)
+            return Span(
+                parse_seconds(version.identity.created, version.created), self.out_of_use_at
+            )
+        ends = [self.out_of_use_at, *(parse_seconds_or_none(successor.good) for successor in newer)]
+        until = min(filter(None, (*ends, None if in_use else self.quarantined_at)), default=None)
+        since = min(
+            filter(None, (self.started_at, parse_seconds_or_none(version.good))), default=0.0
+        )
         return Span(since, until)
+
+
+# Former names, which are released.
+Attempt = RolloutAttempt
+Setback = QuarantineOrBlock
+Move = RolloutDescription

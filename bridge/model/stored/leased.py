@@ -18,7 +18,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import text_of
 from bridge.model.reasons import Reason
-from bridge.model.stored.user_place import USER_LEFT, USER_PLACE
+from bridge.model.stored.user_location import USER_LEFT, USER_LOCATION
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     Life,
@@ -26,17 +26,17 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import (
     ACCESSOR,
-    AT_ONCE,
     CHAIN,
     CHAIN_EXPIRES,
     CRASHES,
     DEAD,
-    ENDED,
+    EXPIRED_OR_REVOKED,
     EXPIRES,
     ISSUER,
     LEASE,
     REQUESTS_AFTER,
     RETIRING,
+    REVOKE_AT_ONCE,
     ROLE,
     SERIAL,
     TRIES,
@@ -46,8 +46,8 @@ from bridge.model.versions.labels import (
     VANISHED,
 )
 
-END_FIRST = "first"
-END_NOW = "now"
+REVOKE_BEFORE_ROLLOUT = "first"
+REVOKE_WITHOUT_GRACE = "now"
 """Values of ``Leased.at_once``: revoke before services roll (first), or without grace (now)."""
 
 
@@ -80,7 +80,7 @@ class Leased:
         requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
             it answers, RFC 3339; empty if that path was not read when it was mirrored.
         chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
-        user_place: For a database user: the ``UserPlace`` of its role when it was issued.
+        user_place: For a database user: the ``UserLocation`` of its role when it was issued.
         user_left: Why the user may have outlived its lease; empty if nothing suggests that.
     """
 
@@ -112,9 +112,11 @@ class Leased:
         return bool(self.lease or self.serial) and not self.ended
 
     @property
-    def over(self) -> bool:
+    def is_retiring_or_invalid(self) -> bool:
         """Whether the credential is dead or retiring, or has expired or been revoked."""
         return bool(self.dead or self.retiring or self.ended)
+
+    over = is_retiring_or_invalid  # released name
 
     @classmethod
     def read(cls, labels: Mapping[str, str]) -> Leased | None:
@@ -129,8 +131,8 @@ class Leased:
             lease=lease,
             accessor=accessor,
             retiring=labels.get(RETIRING, ""),
-            ended=labels.get(ENDED, ""),
-            at_once=labels.get(AT_ONCE, ""),
+            ended=labels.get(EXPIRED_OR_REVOKED, ""),
+            at_once=labels.get(REVOKE_AT_ONCE, ""),
             tries=int(tries) if tries.isdecimal() else 1,
             vanished=tuple(labels[VANISHED].split(",")) if labels.get(VANISHED) else (),
             user=labels.get(USER, ""),
@@ -144,7 +146,7 @@ class Leased:
             crashes=int(crashes) if crashes.isdecimal() else 0,
             requests_after=labels.get(REQUESTS_AFTER, ""),
             chain=labels.get(CHAIN, ""),
-            user_place=labels.get(USER_PLACE, ""),
+            user_place=labels.get(USER_LOCATION, ""),
             user_left=labels.get(USER_LEFT, ""),
         )
 
@@ -166,7 +168,7 @@ def certificate_labels(role: str, serial: str, expires: float, issuer: str) -> d
     return {ROLE: role, SERIAL: serial, EXPIRES: timestamp(expires), ISSUER: issuer}
 
 
-def held_by(
+def split_content_and_lease(
     fields: Mapping[str, Any], lease: KvLease | None
 ) -> tuple[Mapping[str, Any], dict[str, str]]:
     """Split the fields of a KV version into its content and the lease that it names.
@@ -220,7 +222,7 @@ class Gone:
     """Vault does not know the lease or token: it expired, was revoked, or never existed."""
 
 
-Fate = Life | Gone | Unknown
+LookupResult = Life | Gone | Unknown
 """The result of looking up a lease or token: alive, gone or unknown."""
 
 
@@ -235,24 +237,32 @@ class GenerationView:
     """
 
     as_of: float
-    lease: Fate
-    custody: Fate
+    lease: LookupResult
+    custody: LookupResult
 
     @property
-    def is_plain(self) -> bool:
+    def lease_and_token_alive(self) -> bool:
         """Whether lease and token are both alive. Any other result is looked up again next time."""
         return isinstance(self.lease, Life) and isinstance(self.custody, Life)
 
-    def moved(self, by: float) -> GenerationView:
+    is_plain = lease_and_token_alive  # released name
+
+    def shifted(self, by: float) -> GenerationView:
         """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
         lease, custody = (
-            fate.moved(by) if isinstance(fate, Life) else fate
-            for fate in (self.lease, self.custody)
+            lookup_result.shifted(by) if isinstance(lookup_result, Life) else lookup_result
+            for lookup_result in (self.lease, self.custody)
         )
         return GenerationView(self.as_of + by, lease, custody)
+
+    moved = shifted  # released name
 
     def is_outdated(self, now: float) -> bool:
         """Return whether the lease should have expired and the last lookup is a second old."""
         if not isinstance(self.lease, Life):
             return False
         return self.lease.ends <= now and now >= self.as_of + 1.0
+
+
+# Former names, which are released.
+held_by = split_content_and_lease

@@ -19,18 +19,18 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_engine_text
-from bridge.model.versions.labels import ASIDE, BLOCKED
+from bridge.model.versions.labels import BLOCKED, QUARANTINE
 
-OF = "Of"
+VERSION_ID_KEY = "Of"
 """The key in a recorded reference that holds the version id, if it differs from ``SecretID``."""
 
 
 def versions_in(references: Iterable[Mapping[str, Any]]) -> frozenset[str]:
     """Return the ids of the versions or hand-made secrets that recorded references point to."""
-    return frozenset(ref.get(OF) or ref["SecretID"] for ref in references)
+    return frozenset(ref.get(VERSION_ID_KEY) or ref["SecretID"] for ref in references)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -92,9 +92,11 @@ class RollRecord:
         return bool(self.done) and not self.untried
 
     @property
-    def before_ids(self) -> frozenset[str]:
+    def baseline_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a rollback would need."""
         return versions_in(self.before)
+
+    before_ids = baseline_ids  # released name
 
     def write(self) -> str:
         """Return the label's value."""
@@ -155,13 +157,13 @@ class RollRecord:
                 uptime=int(raw.get("up", 0)),
                 starts_in_vain=bool(raw.get("in_vain")),
             )
-            _ = record.before_ids  # raises if a reference is malformed
-        except NOT_UNDERSTOOD:
+            _ = record.baseline_ids  # raises if a reference is malformed
+        except PARSE_ERRORS:
             return None
         return record
 
 
-class By(StrEnum):
+class QuarantineCause(StrEnum):
     """The cause of a quarantine, which determines when it is lifted."""
 
     FAILURE = "failure"  # a service failed on it, and nothing else was to blame
@@ -171,12 +173,14 @@ class By(StrEnum):
     RESTORE = "restore"  # Vault was restored from a snapshot that predates it
 
 
-FAILURES = frozenset({By.FAILURE, By.SUSPECT, By.SERVICE})
+FAILURE_CAUSES = frozenset(
+    {QuarantineCause.FAILURE, QuarantineCause.SUSPECT, QuarantineCause.SERVICE}
+)
 """The causes that result from a service failing on the version."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Tries:
+class UndecidedTries:
     """The tries of a version on a service while it had no verdict.
 
     Attributes:
@@ -195,7 +199,7 @@ class Tries:
     is_late: bool = False
 
     @classmethod
-    def read(cls, raw: Mapping[str, Any]) -> Tries:
+    def read(cls, raw: Mapping[str, Any]) -> UndecidedTries:
         """Parse the field of a quarantine's label."""
         return cls(
             frame=str(raw["frame"]),
@@ -218,11 +222,11 @@ class Quarantine:
         is_final: Whether a task that started after the failure has stayed up on the former version.
     """
 
-    by: By
+    by: QuarantineCause
     at: str
     why: str
     tried: bool = False
-    tries: Tries | None = None
+    tries: UndecidedTries | None = None
     is_final: bool = field(default=False, kw_only=True)
 
     @property
@@ -230,7 +234,9 @@ class Quarantine:
         """Whether the service has failed without the version too, so that it is tried again."""
         if self.tries is None:
             return False
-        return self.by == By.SERVICE or (self.by == By.SUSPECT and self.tries.count > 0)
+        return self.by == QuarantineCause.SERVICE or (
+            self.by == QuarantineCause.SUSPECT and self.tries.count > 0
+        )
 
     def write(self) -> str:
         """Return the label's value."""
@@ -246,22 +252,23 @@ class Quarantine:
         """Parse the label's value. A damaged label counts as an operator's quarantine."""
         try:
             raw = json.loads(text)
-            by, at, why = By(raw["by"]), str(raw["at"]), str(raw["why"])
-            if by != By.OPERATOR:  # an operator's reason must stay equal to the request's
+            by, at, why = QuarantineCause(raw["by"]), str(raw["at"]), str(raw["why"])
+            # an operator's reason must stay equal to the request's
+            if by != QuarantineCause.OPERATOR:
                 why = mask_engine_text(why)  # earlier releases stored task errors unmasked
-            tries = Tries.read(raw["tries"]) if "tries" in raw else None
+            tries = UndecidedTries.read(raw["tries"]) if "tries" in raw else None
             return cls(by, at, why, bool(raw.get("tried")), tries, is_final=bool(raw.get("final")))
-        except NOT_UNDERSTOOD:
-            return cls(By.OPERATOR, "", "its label `aside` cannot be read")
+        except PARSE_ERRORS:
+            return cls(QuarantineCause.OPERATOR, "", "its label `aside` cannot be read")
 
 
-def aside_label(service_id: str = "") -> str:
+def quarantine_label_name(service_id: str = "") -> str:
     """Return the name of the quarantine label for one service, or for all."""
-    return f"{ASIDE}.{service_id}" if service_id else ASIDE
+    return f"{QUARANTINE}.{service_id}" if service_id else QUARANTINE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Blocked:
+class BlockedRollout:
     """A label that records a rollout that was blocked before any of its tasks started.
 
     The rollout is retried automatically.
@@ -294,7 +301,7 @@ class Blocked:
         return json.dumps({**raw, **{key: True for key, value in flags.items() if value}})
 
     @classmethod
-    def read(cls, text: str) -> Blocked | None:
+    def read(cls, text: str) -> BlockedRollout | None:
         """Parse the label's value; return None if it is damaged, which causes a retry."""
         try:
             raw = json.loads(text)
@@ -308,7 +315,7 @@ class Blocked:
                 again=bool(raw.get("again")),
                 short_run=bool(raw.get("short_run")),
             )
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return None
 
 
@@ -316,10 +323,10 @@ def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
     """Return masked replacements for the labels that earlier releases stored unmasked (I6)."""
     masked = {}
     for label, text in labels.items():
-        mark: Quarantine | Blocked | None = None
+        mark: Quarantine | BlockedRollout | None = None
         if label.startswith(BLOCKED):
-            mark = Blocked.read(text)
-        elif label.startswith(ASIDE):
+            mark = BlockedRollout.read(text)
+        elif label.startswith(QUARANTINE):
             mark = Quarantine.read(text)
         if mark is None or not mark.at:
             continue  # a damaged label stays as it is
@@ -327,3 +334,9 @@ def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
         if str(stored["why"]) != mark.why:
             masked[label] = json.dumps(stored | {"why": mark.why})
     return masked
+
+
+# Former names, which are released.
+By = QuarantineCause
+aside_label = quarantine_label_name
+Blocked = BlockedRollout

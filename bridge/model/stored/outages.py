@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bridge.model.text.times import known_moment, moment, timestamp
+from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timestamp
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class TaskGap:
     """A time without a task, in which the service is starting or else down."""
 
     since: float
@@ -19,15 +19,15 @@ class Gap:
         return f"{timestamp(self.since)} {'down' if self.is_down else 'starting'}"
 
     @classmethod
-    def read(cls, text: str) -> Gap | None:
+    def read(cls, text: str) -> TaskGap | None:
         """Parse the output of ``write``; return None if its time is damaged."""
         time, _, state = text.partition(" ")
-        since = known_moment(time)
+        since = parse_seconds_or_none(time)
         return None if since is None else cls(since, is_down=state != "starting")
 
 
 @dataclass(frozen=True, slots=True)
-class WasUp:
+class UpBeforeUpdate:
     """The bridge's update of a service that had all its tasks.
 
     Attributes:
@@ -45,9 +45,9 @@ class WasUp:
         return at if self.start is None else f"{at} {self.start:.0f}"
 
     @classmethod
-    def read(cls, text: str) -> WasUp:
+    def read(cls, text: str) -> UpBeforeUpdate:
         """Parse the label. With a damaged time, the update precedes every outage."""
         at, _, second = text.partition(" ")
         if second.isdecimal():
-            return cls(moment(at), start=float(second))
-        return cls(moment(at), due=known_moment(second))
+            return cls(parse_seconds(at), start=float(second))
+        return cls(parse_seconds(at), due=parse_seconds_or_none(second))

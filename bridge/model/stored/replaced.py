@@ -10,11 +10,11 @@ import json
 from collections.abc import Iterable
 from dataclasses import astuple, dataclass
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 
 
 @dataclass(frozen=True, slots=True)
-class Replaced:
+class ReplacedVersion:
     """A version that a later one replaces.
 
     Attributes:
@@ -26,19 +26,19 @@ class Replaced:
     number: int | None
 
 
-def write_replaced(versions: Iterable[Replaced]) -> str:
+def write_replaced(versions: Iterable[ReplacedVersion]) -> str:
     """Return the label's value."""
     return json.dumps([astuple(version) for version in versions], separators=(",", ":"))
 
 
-def read_replaced(text: str) -> tuple[Replaced, ...]:
+def read_replaced(text: str) -> tuple[ReplacedVersion, ...]:
     """Parse the label's value; the result is empty if the label is empty or damaged."""
     if not text:
         return ()
     try:
         return tuple(
-            Replaced(str(secret_id), str(name), None if number is None else int(number))
+            ReplacedVersion(str(secret_id), str(name), None if number is None else int(number))
             for secret_id, name, number in json.loads(text)
         )
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return ()

@@ -14,12 +14,12 @@ from enum import StrEnum
 from typing import Any
 
 from bridge.former_paths import retired_names
-from bridge.model.text.times import instant
-from bridge.model.versions.labels import ASKED, PREFIX, REQUESTED, read_by_name
-from bridge.model.versions.source import BY_HAND, Identity
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.labels import OPERATOR_REQUEST, PREFIX, REQUESTED, read_by_name
+from bridge.model.versions.source import HAND_MADE_VERSION, Identity
 
 PAUSE = f"{PREFIX}pause"
-WISH = f"{PREFIX}wish."
+REQUEST_PREFIX = f"{PREFIX}wish."
 APPROVED = f"{PREFIX}approved."
 FIELDS = f"{PREFIX}fields."
 RESUMED = f"{PREFIX}resumed"
@@ -28,7 +28,7 @@ NEXT_GENERATION = "next"
 """In place of an approved version's ``created_time``, for a credential that is not issued yet."""
 
 
-class Do(StrEnum):
+class RequestCommand(StrEnum):
     """The command that created an ``OperatorRequest``."""
 
     ROLLBACK = "rollback"
@@ -68,7 +68,7 @@ class OperatorRequest:
         read_from: The label value that this was parsed from, if any.
     """
 
-    do: Do
+    do: RequestCommand
     at: str
     why: str = ""
     to: int | None = None
@@ -79,7 +79,7 @@ class OperatorRequest:
     deletion: str = ""
     shape: str = ""
     by: str = ""
-    adopts: tuple[Adopted, ...] = ()
+    adopts: tuple[AdoptionMatch, ...] = ()
     then: tuple[OperatorRequest, ...] = ()
     refused_with: tuple[str, ...] | None = None
     written_until: str | None = None
@@ -89,9 +89,11 @@ class OperatorRequest:
     read_from: str = field(default="", repr=False, compare=False)
 
     @property
-    def alone(self) -> OperatorRequest:
+    def without_queue(self) -> OperatorRequest:
         """This request without the requests queued behind it."""
         return replace(self, then=())
+
+    alone = without_queue  # released name
 
     @property
     def next(self) -> OperatorRequest | None:
@@ -101,19 +103,21 @@ class OperatorRequest:
     @property
     def text(self) -> str:
         """The command for display, including a rollback's target."""
-        if self.do != Do.ROLLBACK:
+        if self.do != RequestCommand.ROLLBACK:
             return self.do.value
-        return f"{self.do} to {self.secret if self.to == BY_HAND else f'v{self.to}'}"
+        return f"{self.do} to {self.secret if self.to == HAND_MADE_VERSION else f'v{self.to}'}"
 
     @property
-    def written(self) -> str:
+    def stored_text(self) -> str:
         """The label's value as stored, which may include fields from a newer release."""
         return self.read_from or self.write()
 
-    def keeps_out(self, write: Identity) -> bool:
+    written = stored_text  # released name
+
+    def excludes_earlier_write(self, write: Identity) -> bool:
         """Return whether a version that is not mirrored yet was written before this rollback."""
         try:
-            return instant(write.created) <= instant(self.written_until or "")
+            return parse_nanoseconds(write.created) <= parse_nanoseconds(self.written_until or "")
         except ValueError:
             return False
 
@@ -139,7 +143,7 @@ class OperatorRequest:
             to = raw.get("to")
             refused_with = raw.get("refused_with")
             return cls(
-                do=Do(raw["do"]),
+                do=RequestCommand(raw["do"]),
                 at=str(raw["at"]),
                 why=_read_reason(raw),
                 to=None if to is None else int(to),
@@ -150,7 +154,7 @@ class OperatorRequest:
                 deletion=str(raw.get("deletion", "")),
                 shape=str(raw.get("shape", "")),
                 by=str(raw.get("by", "")),
-                adopts=tuple(map(Adopted.read, raw.get("adopts", ()))),
+                adopts=tuple(map(AdoptionMatch.read, raw.get("adopts", ()))),
                 then=tuple(request for text in raw.get("then", ()) if (request := cls.read(text))),
                 refused_with=None if refused_with is None else tuple(map(str, refused_with)),
                 written_until=str(raw.get("written_until", "")) or None,
@@ -255,7 +259,7 @@ class Approval:
 
 
 @dataclass(frozen=True, slots=True)
-class FieldsWish:
+class FileFieldsRequest:
     """An operator's request to apply changed file fields now instead of with the next rollout.
 
     Attributes:
@@ -274,7 +278,7 @@ class FieldsWish:
         return json.dumps({"at": self.at} | refused | _by_entry(self.by))
 
     @classmethod
-    def read(cls, text: str) -> FieldsWish | None:
+    def read(cls, text: str) -> FileFieldsRequest | None:
         """Parse the label's value; return None if it is damaged."""
         try:
             raw = json.loads(text)
@@ -283,12 +287,12 @@ class FieldsWish:
             return None
 
 
-def asked_for(request: OperatorRequest | None, do: Do) -> dict[str, str]:
+def requested_by_label(request: OperatorRequest | None, do: RequestCommand) -> dict[str, str]:
     """Return the label that attributes a new Docker secret to an operator's request.
 
     The result is empty unless the request comes from the command ``do``.
     """
-    return {ASKED: request.write()} if request and request.do == do else {}
+    return {OPERATOR_REQUEST: request.write()} if request and request.do == do else {}
 
 
 def _read_reason(raw: Mapping[str, object]) -> str:
@@ -315,9 +319,9 @@ def pause_of(pauses: Mapping[str, Pause], name: str) -> Pause | None:
     return pauses.get("") or pauses.get(name)
 
 
-def read_wishes(labels: Mapping[str, str]) -> dict[str, OperatorRequest]:
+def read_operator_requests(labels: Mapping[str, str]) -> dict[str, OperatorRequest]:
     """Return all operator requests, by secret name."""
-    return read_by_name(labels, WISH, OperatorRequest.read)
+    return read_by_name(labels, REQUEST_PREFIX, OperatorRequest.read)
 
 
 def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pause]:
@@ -333,9 +337,9 @@ def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pau
     }
 
 
-def read_fields(labels: Mapping[str, str]) -> dict[str, FieldsWish]:
+def read_file_fields_requests(labels: Mapping[str, str]) -> dict[str, FileFieldsRequest]:
     """Return the requests to apply changed file fields at once, by secret name."""
-    return read_by_name(labels, FIELDS, FieldsWish.read)
+    return read_by_name(labels, FIELDS, FileFieldsRequest.read)
 
 
 def read_approvals(labels: Mapping[str, str]) -> dict[str, Approval]:
@@ -343,7 +347,7 @@ def read_approvals(labels: Mapping[str, str]) -> dict[str, Approval]:
     return read_by_name(labels, APPROVED, Approval.read)
 
 
-class Until(StrEnum):
+class WaitUntil(StrEnum):
     """The point up to which a command waits for its request."""
 
     ROLLED = "rolled"  # all rollouts have finished
@@ -351,7 +355,7 @@ class Until(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class RotationRequest:
     """A rotation request from Vault: a version of the ``lease.rotate_on`` path.
 
     An operator's command is an ``OperatorRequest`` instead.
@@ -376,7 +380,7 @@ class Request:
         return {REQUESTED: json.dumps({**raw, **by}, ensure_ascii=False)}
 
     @classmethod
-    def read(cls, text: str) -> Request | None:
+    def read(cls, text: str) -> RotationRequest | None:
         """Parse the label's value; return None if it is empty or damaged."""
         try:
             raw = json.loads(text)
@@ -387,7 +391,7 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Adopted:
+class AdoptionMatch:
     """A hand-made Docker secret to adopt, and the Vault version that it equals.
 
     Docker secrets and Vault versions are immutable, so a comparison stays true. One process may
@@ -395,7 +399,8 @@ class Adopted:
 
     Attributes:
         secret_id: The id of the Docker secret.
-        version, created: The version's number and Vault's ``created_time``. ``BY_HAND`` and empty
+        version, created: The version's number and Vault's ``created_time``. ``HAND_MADE_VERSION``
+        and empty
             if no Vault version has this content, or another Docker secret was adopted as that
             version.
         same: The id of another Docker secret with equal bytes that was adopted as a Vault version;
@@ -404,14 +409,16 @@ class Adopted:
     """
 
     secret_id: str
-    version: int = BY_HAND
+    version: int = HAND_MADE_VERSION
     created: str = ""
     same: str = ""
     alike: str | None = None
 
-    def is_of(self, identity: Identity) -> bool:
+    def equals_version(self, identity: Identity) -> bool:
         """Return whether the Docker secret equals this version."""
         return (self.version, self.created) == (identity.version, identity.created)
+
+    is_of = equals_version  # released name
 
     def write(self) -> list[str | int]:
         """Return the JSON form."""
@@ -421,7 +428,7 @@ class Adopted:
         return [self.secret_id, self.version, self.created, *same]
 
     @classmethod
-    def read(cls, raw: Sequence[Any]) -> Adopted:
+    def read(cls, raw: Sequence[Any]) -> AdoptionMatch:
         """Parse the output of ``write``.
 
         Raises:
@@ -432,3 +439,14 @@ class Adopted:
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+Do = RequestCommand
+FieldsWish = FileFieldsRequest
+asked_for = requested_by_label
+read_wishes = read_operator_requests
+read_fields = read_file_fields_requests
+Until = WaitUntil
+Request = RotationRequest
+Adopted = AdoptionMatch

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 
 Restarts = Mapping[str, tuple[float, ...]]
 """The creation times of the latest two tasks that replaced a forgotten one, by slot or node."""
@@ -20,5 +20,5 @@ def read_restarts(text: str) -> Restarts:
     """Parse the label's value; a damaged one holds no restarts."""
     try:
         return {slot: tuple(map(float, times)) for slot, times in json.loads(text).items()}
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return {}

@@ -8,12 +8,13 @@ from dataclasses import replace
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def same_content(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
+def same_value_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the newest one's value, whatever newline ends it.
 
-    None of them may be revoked. Whether they work alike in a task is a question for ``same_bytes``.
+    None of them may be revoked. Whether they work alike in a task is a question for
+    ``same_bytes_ids``.
     """
-    same = same_bytes(newest, older)
+    same = same_bytes_ids(newest, older)
     versions = (newest, *older)
     if not any(version.alike for version in versions):
         return same
@@ -36,7 +37,7 @@ def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:
     return False
 
 
-def same_bytes(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
+def same_bytes_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the newest one's bytes, as after patching another field.
 
     Each names another with the same bytes: an earlier one, or if it was adopted, Vault's version.
@@ -61,7 +62,7 @@ def with_other_content(
     newest: SecretVersion, older: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
     """Return the older versions whose bytes differ, even if those in between are pruned."""
-    same = same_bytes(newest, older)
+    same = same_bytes_ids(newest, older)
     return [v for v in older if v.id not in same and not _is_unchanged_since(v, newest)]
 
 

@@ -15,42 +15,49 @@ from weakref import WeakValueDictionary
 
 from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
 from bridge.model.stored.leased import Leased, lease_digest
-from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord, Tries
-from bridge.model.stored.replaced import Replaced, read_replaced
-from bridge.model.stored.requests import OperatorRequest, Request
-from bridge.model.stored.since import Since
+from bridge.model.stored.marks import (
+    FAILURE_CAUSES,
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    RollRecord,
+    UndecidedTries,
+)
+from bridge.model.stored.replaced import ReplacedVersion, read_replaced
+from bridge.model.stored.requests import OperatorRequest, RotationRequest
 from bridge.model.stored.stale_deploy import StaleDeploy
-from bridge.model.stored.unconfirmed import Unconfirmed
-from bridge.model.text.times import instant, moment
+from bridge.model.stored.unconfirmed import UnconfirmedServices
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
     ADOPTED,
     ALIASED,
-    ALIKE,
     ALLOWED,
-    ASIDE,
-    ASKED,
     BLOCKED,
     CONTENT,
+    CONTENT_ORIGIN,
     DELETION,
     DEPLOY,
-    END_ASKED,
     FAILED,
     FILE,
     FLAWS,
     GOOD,
+    OPERATOR_REQUEST,
+    QUARANTINE,
     REMADE,
     REPLACES,
     REQUESTED,
     RETIRED,
+    REVOCATION_REQUESTED,
     ROLL,
     ROLLBACK,
-    SAME,
+    SAME_BUT_FOR_NEWLINE,
+    SAME_BYTES,
     SEALED,
     SHAPE,
-    SINCE,
     UNCHANGED,
     UNCONFIRMED,
     UNUSED,
@@ -58,8 +65,8 @@ from bridge.model.versions.labels import (
     origin_of,
     read_by_name,
 )
-from bridge.model.versions.names import rotation_of
-from bridge.model.versions.source import Ending, Identity, Source
+from bridge.model.versions.names import rotation_name
+from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, name_version
 
 
@@ -77,7 +84,7 @@ class SecretVersion:
         instance: The bridge instance that manages it.
         secret: The secret's name in the configuration.
         good: When all services had converged and baked on it, RFC 3339; empty until then.
-            Rules ask ``may_be_followed`` or ``is_proved`` instead, since it can mean either.
+            Rules ask ``is_rollout_complete`` or ``is_proved`` instead, since it can mean either.
         unconfirmed: The services for which ``good`` is not reported; None without any.
         unused: Since when no service or task has referred to it while a newer version is good, RFC
             3339; otherwise empty.
@@ -117,11 +124,11 @@ class SecretVersion:
         in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
         order: The sort key: the identity's order, then the copy number.
-        rotation: The name of the rotation to this version: see ``rotation_of``.
+        rotation: The name of the rotation to this version: see ``rotation_name``.
         name: Its name for people.
         events: Pairs of its id and each of its dates that start a timer, in seconds since the
             epoch. The dates come from the clocks of the engine, Vault or another bridge: see
-            ``Memory.since``.
+            ``Memory.event_time``.
     """
 
     id: str
@@ -131,26 +138,26 @@ class SecretVersion:
     secret: str
     identity: Identity
     good: str = ""
-    unconfirmed: Unconfirmed | None = None
+    unconfirmed: UnconfirmedServices | None = None
     unused: str = ""
     retired: str = ""
     deletion: Deletion = Deletion.NONE
     allowed: Deletion = Deletion.NONE
     same: str = ""
-    since: Since | None = None
-    replaces: tuple[Replaced, ...] = ()
+    since: ContentOrigin | None = None
+    replaces: tuple[ReplacedVersion, ...] = ()
     asides: Mapping[str, Quarantine] = field(default_factory=dict)
     records: Mapping[str, RollRecord] = field(default_factory=dict)
     leased: Leased | None = None
     shape: str = ""
     remade: int = 0
     adopted: str = ""
-    blocks: Mapping[str, Blocked] = field(default_factory=dict)
+    blocks: Mapping[str, BlockedRollout] = field(default_factory=dict)
     sealed: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     deploys: Mapping[str, StaleDeploy] = field(default_factory=dict)
     about: frozenset[str] = frozenset()
     asked: OperatorRequest | None = None
-    requested: Request | None = None
+    requested: RotationRequest | None = None
     end_asked: OperatorRequest | None = None
     rollback: OperatorRequest | None = None
     failed: str = ""
@@ -170,7 +177,7 @@ class SecretVersion:
 
     def __post_init__(self) -> None:
         """Precompute what every cycle needs, since a version is cached until its labels change."""
-        rotation = rotation_of(self.instance, self.secret, self.identity)
+        rotation = rotation_name(self.instance, self.secret, self.identity)
         name = name_version(
             self.secret,
             self.identity.version,
@@ -194,7 +201,7 @@ class SecretVersion:
         return self.read_from is not None and self.read_from.removed
 
     @property
-    def available(self) -> dict[str, StoredFile]:
+    def available_files(self) -> dict[str, StoredFile]:
         """The existing Docker secrets that have the version's bytes, by file."""
         files = self.files
         if self.removed:
@@ -204,7 +211,7 @@ class SecretVersion:
     @property
     def is_gone(self) -> bool:
         """Whether no Docker secret has any of its bytes, so that no task can start on it."""
-        return self.removed and not self.available
+        return self.removed and not self.available_files
 
     @property
     def as_created(self) -> SecretVersion:
@@ -229,7 +236,7 @@ class SecretVersion:
         return None if leased is None else source.lease_role(leased)
 
     @property
-    def ties(self) -> tuple[tuple[str, ...], ...]:
+    def credential_keys(self) -> tuple[tuple[str, ...], ...]:
         """Keys that identify the credential in Vault; empty once it has expired or been revoked.
 
         They name the lease and the custody token, or one password or certificate of a role.
@@ -244,15 +251,19 @@ class SecretVersion:
         which = leased.serial or self.identity.created
         return ((source.namespace, source.mount, leased.role, which),)
 
+    ties = credential_keys  # released name
+
     @property
     def quarantined(self) -> bool:
         """Whether the version is quarantined for any service."""
         return bool(self.asides)
 
     @property
-    def withdrawn(self) -> bool:
+    def is_quarantined_for_all(self) -> bool:
         """Whether the version is quarantined for all services."""
         return "" in self.asides
+
+    withdrawn = is_quarantined_for_all  # released name
 
     @property
     def quarantined_for(self) -> frozenset[str]:
@@ -262,7 +273,7 @@ class SecretVersion:
     @property
     def rolled_back(self) -> bool:
         """Whether an operator quarantined the version for all services."""
-        return self.withdrawn and self.asides[""].by == By.OPERATOR
+        return self.is_quarantined_for_all and self.asides[""].by == QuarantineCause.OPERATOR
 
     @property
     def declared_unused(self) -> str:
@@ -270,9 +281,11 @@ class SecretVersion:
         return self.unused or self.retired
 
     @property
-    def begun(self) -> bool:
+    def has_any_rollout(self) -> bool:
         """Whether any rollout is recorded, open or finished. Skipped services do not count."""
         return any(not record.skipped for record in self.records.values())
+
+    begun = has_any_rollout  # released name
 
     @property
     def baked_anywhere(self) -> bool:
@@ -292,16 +305,16 @@ class SecretVersion:
     @property
     def failed_services(self) -> list[str]:
         """Ids of the services whose failure is blamed on this version alone; "" means all."""
-        return list(self.quarantines(By.FAILURE))
+        return list(self.quarantines(QuarantineCause.FAILURE))
 
     @property
     def outlived(self) -> bool:
         """Whether Vault lost the version through a restore from an older snapshot."""
         quarantine = self.asides.get("")
-        return quarantine is not None and quarantine.by == By.RESTORE
+        return quarantine is not None and quarantine.by == QuarantineCause.RESTORE
 
     @property
-    def may_be_followed(self) -> bool:
+    def is_rollout_complete(self) -> bool:
         """Whether its rollout is over, so that other services, aliases and credentials go on.
 
         That does not show that its value works: a service of unknown kind may only have exited.
@@ -314,19 +327,19 @@ class SecretVersion:
         return bool(self.confirmed)
 
     @property
-    def has_served(self) -> bool:
+    def counts_as_working(self) -> bool:
         """Whether it counts as a former value, which may be revoked or rolled back to.
 
         An unconfirmed version may have the new password beside a wrong host. That cannot be so for
         the first value, which replaced none, nor for a credential that Vault has issued.
         """
         is_first = not (self.replaces or (self.since and self.since.rotated))
-        return self.is_proved or (self.may_be_followed and (is_first or bool(self.leased)))
+        return self.is_proved or (self.is_rollout_complete and (is_first or bool(self.leased)))
 
     @property
-    def has_served_anywhere(self) -> bool:
-        """Whether it ``has_served``, or is still short of that only because of other services."""
-        return self.has_served or (self.baked_anywhere and not self.unconfirmed)
+    def counts_as_working_anywhere(self) -> bool:
+        """Whether it ``counts_as_working``, or falls short only because of other services."""
+        return self.counts_as_working or (self.baked_anywhere and not self.unconfirmed)
 
     def is_unconfirmed_by(self, service_name: str) -> bool:
         """Return whether a service's exits with 0 withhold the version's confirmation."""
@@ -347,7 +360,7 @@ class SecretVersion:
         """
         if self.failed and not self.good:
             return True
-        return bool(self.quarantines(*FAILURES))
+        return bool(self.quarantines(*FAILURE_CAUSES))
 
     def _dates(self) -> frozenset[float]:
         texts = [
@@ -358,25 +371,27 @@ class SecretVersion:
         texts += [block.at for block in self.blocks.values()]
         if self.leased:
             texts += [self.leased.retiring, *self.leased.vanished]
-        return frozenset((self.created, *(moment(text) for text in texts if text)))
+        return frozenset((self.created, *(parse_seconds(text) for text in texts if text)))
 
     @property
-    def ours_since(self) -> float:
+    def managed_since(self) -> float:
         """When a bridge created or adopted the Docker secret, seconds since the epoch."""
-        return max(self.created, moment(self.adopted)) if self.adopted else self.created
+        return max(self.created, parse_seconds(self.adopted)) if self.adopted else self.created
+
+    ours_since = managed_since  # released name
 
     def made_before(self, other: SecretVersion) -> bool:
         """Return whether Vault created this version before another, regardless of numbers."""
-        return instant(self.identity.created) < instant(other.identity.created)
+        return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
 
-    def as_replaced_by(self, new: Identity) -> Replaced:
+    def as_replaced_entry(self, new: Identity) -> ReplacedVersion:
         """Return the version as an entry of a later one's ``replaces``."""
         old = self.identity
         same_life = (old.source, old.path_created) == (new.source, new.path_created)
-        is_unambiguous = old.by_hand or (same_life and old.version < new.version)
-        return Replaced(self.id, self.docker_name, old.version if is_unambiguous else None)
+        is_unambiguous = old.is_hand_made or (same_life and old.version < new.version)
+        return ReplacedVersion(self.id, self.docker_name, old.version if is_unambiguous else None)
 
-    def quarantines(self, *causes: By) -> dict[str, str]:
+    def quarantines(self, *causes: QuarantineCause) -> dict[str, str]:
         """Return the message of each quarantine with one of these causes, by service id.
 
         The empty id means all services.
@@ -387,34 +402,34 @@ class SecretVersion:
             if quarantine.by in causes
         }
 
-    def is_quarantined_for(self, service_id: str, *causes: By) -> bool:
+    def is_quarantined_for(self, service_id: str, *causes: QuarantineCause) -> bool:
         """Return whether the version is quarantined for a service, optionally for these causes."""
-        quarantine = self.aside_for(service_id)
+        quarantine = self.quarantine_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
     def is_undecided_for(self, service_id: str) -> bool:
         """Return whether a service has failed with the version and without it, and tries again."""
-        quarantine = self.aside_for(service_id)
-        return quarantine is not None and self.is_undecided_under(quarantine)
+        quarantine = self.quarantine_for(service_id)
+        return quarantine is not None and self.gets_more_tries_under(quarantine)
 
-    def is_undecided_under(self, quarantine: Quarantine) -> bool:
+    def gets_more_tries_under(self, quarantine: Quarantine) -> bool:
         """Return whether a quarantine, which need not be written yet, leads to further tries."""
         if not quarantine.is_undecided:
             return False
         # While no service keeps a generation, each try would only postpone its successor.
         return self.leased is None or self.baked_anywhere
 
-    def tries_on(self, service_id: str) -> Tries | None:
+    def tries_on(self, service_id: str) -> UndecidedTries | None:
         """Return the tries that a service's quarantine records."""
-        quarantine = self.aside_for(service_id)
+        quarantine = self.quarantine_for(service_id)
         return quarantine.tries if quarantine else None
 
     def has_a_try_left(self, service_id: str) -> bool:
         """Return whether a further try on a service is pending or running."""
         if self.is_undecided_for(service_id):
             return True
-        quarantine = self.aside_for(service_id)
-        if quarantine is None or quarantine.by != By.SUSPECT:
+        quarantine = self.quarantine_for(service_id)
+        if quarantine is None or quarantine.by != QuarantineCause.SUSPECT:
             return False
         return not quarantine.tried or self.is_rolling_to(service_id)
 
@@ -422,50 +437,58 @@ class SecretVersion:
         """Return whether the version's rollout to a service is open."""
         return self.open_record(service_id) is not None
 
-    def starts_in_vain_on(self, service_id: str) -> bool:
+    def deploys_block_start_on(self, service_id: str) -> bool:
         """Return whether a service's open rollout records that deploys let no task come up."""
         record = self.open_record(service_id)
         return record is not None and record.starts_in_vain
 
-    def rolled(self, service_id: str) -> bool:
+    def finished_rollout_to(self, service_id: str) -> bool:
         """Return whether the rollout to a service has finished, with or without a task."""
         return self.rolled_at(service_id) is not None
+
+    rolled = finished_rollout_to  # released name
 
     def rolled_at(self, service_id: str) -> float | None:
         """Return when the rollout to a service finished; None if it has not."""
         record = self.records.get(service_id)
-        return moment(record.done) if record and record.done else None
+        return parse_seconds(record.done) if record and record.done else None
 
     def baseline_ids(self, service_id: str) -> frozenset[str] | None:
         """Return the ids that a service's rollout would roll back to; None without a rollout."""
         record = self.records.get(service_id)
-        return record.before_ids if record else None
+        return record.baseline_ids if record else None
 
-    def came_as_repair(self, service_id: str) -> bool:
+    def only_undid_drift(self, service_id: str) -> bool:
         """Return whether a service's latest rollout to this version only undid a drift."""
         record = self.records.get(service_id)
         return record is not None and record.repairs
 
-    def sent_at(self, service_id: str) -> float | None:
+    def service_updated_at(self, service_id: str) -> float | None:
         """Return when the bridge last updated a service to this version; None if it never did."""
         record = self.records.get(service_id)
-        return moment(record.at) if record and not record.skipped else None
+        return parse_seconds(record.at) if record and not record.skipped else None
 
-    def untried(self, service_id: str) -> RollRecord | None:
+    sent_at = service_updated_at  # released name
+
+    def untried_record(self, service_id: str) -> RollRecord | None:
         """Return a service's record if its rollout finished without a task to prove the version.
 
         The result is None if the version is good, since other services have then proven it.
         """
-        return None if self.good else self.never_run_by(service_id)
+        return None if self.good else self.never_run_record(service_id)
+
+    untried = untried_record  # released name
 
     def is_untried_by(self, service_id: str) -> bool:
         """Return whether a service got the version without a task, and no other has proven it."""
-        return self.untried(service_id) is not None
+        return self.untried_record(service_id) is not None
 
-    def never_run_by(self, service_id: str) -> RollRecord | None:
+    def never_run_record(self, service_id: str) -> RollRecord | None:
         """Return a service's record if its rollout finished without a task, and none has run."""
         record = self.records.get(service_id)
         return record if record and record.done and record.untried else None
+
+    never_run_by = never_run_record  # released name
 
     def came_without_rollout(self, service_id: str) -> bool:
         """Return whether a service got the version from a deploy, or while it was scaled to 0."""
@@ -475,16 +498,20 @@ class SecretVersion:
     def is_proved_for(self, service_id: str) -> bool:
         """Return whether this version is proven, so a failure counts against the service.
 
-        A version that ``has_served`` is. So is one on which the service was healthy until an
+        A version that ``counts_as_working`` is. So is one on which the service was healthy until an
         operator rolled it back, if the service is returning because the operator's choice failed.
         No other rollback targets a version that is quarantined for all.
         """
         record = self.open_record(service_id)
-        return self.has_served or bool(record and record.back and self.withdrawn)
+        return self.counts_as_working or bool(
+            record and record.back and self.is_quarantined_for_all
+        )
 
-    def is_sound_for(self, service_id: str) -> bool:
+    def is_baked_or_never_failed(self, service_id: str) -> bool:
         """Return whether the service has baked on the version, or ``has_failed`` is false."""
         return self.has_baked(service_id) or not self.has_failed
+
+    is_sound_for = is_baked_or_never_failed  # released name
 
     def has_baked(self, service_id: str) -> bool:
         """Return whether a service's tasks have baked on this version.
@@ -494,13 +521,15 @@ class SecretVersion:
         record = self.records.get(service_id)
         return record is not None and (record.baked or bool(record.done and not record.untried))
 
-    def aside_for(self, service_id: str) -> Quarantine | None:
+    def quarantine_for(self, service_id: str) -> Quarantine | None:
         """Return the quarantine that applies to a service: the one for all, or else its own."""
         if not self.asides:
             return None
         return self.asides.get("") or self.asides.get(service_id)
 
-    def block_for(self, service_id: str) -> Blocked | None:
+    aside_for = quarantine_for  # released name
+
+    def block_for(self, service_id: str) -> BlockedRollout | None:
         """Return the block of a service's rollout, unless a retry is in progress."""
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
@@ -514,10 +543,10 @@ class SecretVersion:
         block = self.block_for(service_id)
         return block is not None and block.short_run
 
-    def stopped_at(self, service_id: str) -> str | None:
+    def failed_or_blocked_at(self, service_id: str) -> str | None:
         """Return when a service's rollout failed or was blocked; None again after ``retry``."""
-        quarantine = self.aside_for(service_id)
-        if quarantine and quarantine.by in FAILURES:
+        quarantine = self.quarantine_for(service_id)
+        if quarantine and quarantine.by in FAILURE_CAUSES:
             return quarantine.at
         block = self.block_for(service_id)
         return block.at if block else None
@@ -534,25 +563,27 @@ class SecretVersion:
 
     def unproven_record(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if no task has proven the version yet."""
-        return self.open_record(service_id) or self.untried(service_id)
+        return self.open_record(service_id) or self.untried_record(service_id)
 
-    def asked_of(self, service_id: str) -> OperatorRequest | None:
+    def pending_request_for(self, service_id: str) -> OperatorRequest | None:
         """Return the operator's request, unless the service has finished a rollout since then."""
         record, request = self.records.get(service_id), self.asked
-        followed = record and request and moment(record.done) > moment(request.at)
+        followed = record and request and parse_seconds(record.done) > parse_seconds(request.at)
         return None if followed else request
 
-    def answers(self, request: OperatorRequest) -> bool:
+    asked_of = pending_request_for  # released name
+
+    def was_issued_after(self, request: OperatorRequest) -> bool:
         """Return whether this generation's credential was made after a ``rotate`` request."""
         if self.identity.version <= (request.to or 0):
             return False
-        if self.identity.source.ending != Ending.ROTATION:
+        if self.identity.source.ending != InvalidatedBy.ROTATION:
             return True  # it is issued when it is mirrored
         # A static password may be older than its Docker secret. The clocks of Vault and of the
         # operator may differ, so only the label shows that its role was rotated for the request.
         return self.asked is not None and (self.asked.do, self.asked.at) == (request.do, request.at)
 
-    def without_gone(self, services: Collection[str]) -> SecretVersion:
+    def without_removed_services(self, services: Collection[str]) -> SecretVersion:
         """Return the version without the quarantines, records and blocks of removed services.
 
         A failure outlives its service (I15). A suspect cannot be tried alone on a removed service,
@@ -568,12 +599,17 @@ class SecretVersion:
         for service_id, quarantine in self.asides.items():
             if not service_id or service_id in services:
                 quarantines[service_id] = quarantine
-            elif quarantine.by in (By.FAILURE, By.SUSPECT) and not self.good:
-                quarantines[service_id] = replace(quarantine, by=By.FAILURE)
+            elif (
+                quarantine.by in (QuarantineCause.FAILURE, QuarantineCause.SUSPECT)
+                and not self.good
+            ):
+                quarantines[service_id] = replace(quarantine, by=QuarantineCause.FAILURE)
         blocks = {s: block for s, block in self.blocks.items() if s in services}
         return replace(self, records=records, asides=quarantines, blocks=blocks)
 
-    def with_parts_in(self, secret_ids: Collection[str]) -> SecretVersion:
+    without_gone = without_removed_services  # released name
+
+    def without_removed_parts(self, secret_ids: Collection[str]) -> SecretVersion:
         """Return the version without its removed parts, and with a shape that shows the loss."""
         parts = {file: part for file, part in self.parts.items() if part.id in secret_ids}
         if len(parts) == len(self.parts):
@@ -581,6 +617,8 @@ class SecretVersion:
         return replace(
             self, parts=parts, shape=":".join(("files", "", *sorted((self.file, *parts))))
         )
+
+    with_parts_in = without_removed_parts  # released name
 
     @classmethod
     def read(cls, secret: DockerSecret) -> SecretVersion | None:
@@ -611,9 +649,9 @@ by_order = attrgetter("order")
 def quarantines_in(labels: Mapping[str, str]) -> dict[str, Quarantine]:
     """Return the quarantines by service id; the empty id is for all services."""
     return {
-        key.removeprefix(ASIDE).removeprefix("."): Quarantine.read(value)
+        key.removeprefix(QUARANTINE).removeprefix("."): Quarantine.read(value)
         for key, value in labels.items()
-        if key == ASIDE or key.startswith(f"{ASIDE}.")
+        if key == QUARANTINE or key.startswith(f"{QUARANTINE}.")
     }
 
 
@@ -644,7 +682,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
     remade = labels.get(REMADE, "")
     service_ids = frozenset(labels_by_service(labels)) or _EMPTY_SET
     # Most versions have no quarantine or record, so skip the label scan for each kind.
-    marks = labels if service_ids or ASIDE in labels else {}
+    marks = labels if service_ids or QUARANTINE in labels else {}
     return SecretVersion(
         id=secret.id,
         docker_name=secret.name,
@@ -653,13 +691,15 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         secret=origin.secret,
         identity=origin.identity,
         good=labels.get(GOOD, ""),
-        unconfirmed=Unconfirmed.read(labels[UNCONFIRMED]) if UNCONFIRMED in labels else None,
+        unconfirmed=UnconfirmedServices.read(labels[UNCONFIRMED])
+        if UNCONFIRMED in labels
+        else None,
         unused=labels.get(UNUSED, ""),
         retired=labels.get(RETIRED, ""),
         deletion=_deletion(labels.get(DELETION, ""), damaged=Deletion.DELETED),
         allowed=_deletion(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
-        same=labels.get(SAME, ""),
-        since=Since.read(labels.get(SINCE, "")),
+        same=labels.get(SAME_BYTES, ""),
+        since=ContentOrigin.read(labels.get(CONTENT_ORIGIN, "")),
         replaces=read_replaced(labels.get(REPLACES, "")),
         asides=quarantines_in(marks) or _EMPTY_MAP,
         records=read_by_name(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
@@ -667,18 +707,20 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         shape=labels.get(SHAPE, ""),
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
-        blocks=read_by_name(marks, BLOCKED, Blocked.read) or _EMPTY_MAP,
+        blocks=read_by_name(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
         sealed=_seals(marks),
         deploys=_deploys(marks),
         about=service_ids,
-        asked=_request_in(labels, ASKED),
-        requested=Request.read(labels[REQUESTED]) if REQUESTED in labels else None,
+        asked=_request_in(labels, OPERATOR_REQUEST),
+        requested=RotationRequest.read(labels[REQUESTED]) if REQUESTED in labels else None,
         rollback=_request_in(labels, ROLLBACK),
-        end_asked=_request_in(labels, END_ASKED),
+        end_asked=_request_in(labels, REVOCATION_REQUESTED),
         failed=labels.get(FAILED, ""),
         file=labels.get(FILE, ""),
         parts=read_parts(labels) if FILE in labels else _EMPTY_MAP,
-        alike=frozenset(labels[ALIKE].split(",")) if ALIKE in labels else _EMPTY_SET,
+        alike=frozenset(labels[SAME_BUT_FOR_NEWLINE].split(","))
+        if SAME_BUT_FOR_NEWLINE in labels
+        else _EMPTY_SET,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
         flaws=labels.get(FLAWS),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -47,5 +47,5 @@ class StaleDeploy:
                 repeats=bool(raw.get("repeats")),
                 aliased=bool(raw.get("aliased")),
             )
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return None

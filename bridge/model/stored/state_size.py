@@ -5,20 +5,20 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 
-from bridge.errors import NOT_UNDERSTOOD, SwarmRefused
+from bridge.errors import PARSE_ERRORS, SwarmRefused
 from bridge.model.stored.audit_head import AUDIT
 from bridge.model.stored.requests import PAUSE, RESUMED
 from bridge.model.stored.vault_requests import VAULT_REQUESTS
-from bridge.model.versions.labels import COPY, PREFIX, REFUSED, TROUBLE
+from bridge.model.versions.labels import COPY, PREFIX, REFUSED, REFUSED_WRITE
 
-MAX_REASON = 1000
+MAX_REASON_LENGTH = 1000
 """The maximum length of an operator's reason, in characters."""
 
 MAX_FOR_DIAGNOSES, MAX_FOR_REQUESTS, MAX_BYTES = 1_000_000, 1_300_000, 1_500_000
 """The config size up to which each class of labels is accepted; ``MAX_BYTES`` is for pauses."""
 
 _URGENT = (PAUSE, RESUMED, AUDIT, VAULT_REQUESTS)
-_FRAMING = 12
+_PROTOBUF_OVERHEAD = 12
 """Upper bound of the bytes that protobuf adds to a label."""
 
 
@@ -31,7 +31,7 @@ def shortened(text: str, limit: int) -> str:
     return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
-def within_limits(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str, str]:
+def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str, str]:
     """Return the labels to write, reduced to fit. A write that adds no bytes always passes.
 
     Raises:
@@ -45,7 +45,7 @@ def within_limits(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str
         # A pause, a resume, the evidence head and the answer to a request in Vault, behind which a
         # pause may wait, are never refused: other labels make room.
         return _reduced(wanted, MAX_BYTES, _space_saving_edits(wanted))
-    if all(key.startswith((TROUBLE, COPY)) for key in changed):
+    if all(key.startswith((REFUSED_WRITE, COPY)) for key in changed):
         # Store as many refusals and copies as fit. The bridge offers the rest again.
         return _reduced(wanted, MAX_FOR_DIAGNOSES, ((key, None) for key in reversed(changed)))
     limit = MAX_FOR_DIAGNOSES if changed[0].startswith(REFUSED) else MAX_FOR_REQUESTS
@@ -76,9 +76,9 @@ def _reduced(
 def _space_saving_edits(labels: Mapping[str, str]) -> Iterator[tuple[str, str | None]]:
     """Yield edits that save space, least harmful first. No edit cancels a pause or a request."""
     own = sorted((key for key in labels if key.startswith(PREFIX)), key=lambda k: -len(labels[k]))
-    diagnoses = (TROUBLE, REFUSED, COPY)  # the bridge can derive these again
+    diagnoses = (REFUSED_WRITE, REFUSED, COPY)  # the bridge can derive these again
     yield from ((key, None) for key in own if key.startswith(diagnoses))
-    for limit in (MAX_REASON, 40):
+    for limit in (MAX_REASON_LENGTH, 40):
         yield from (
             (k, _with_short_reason(labels[k], limit)) for k in own if not k.startswith(diagnoses)
         )
@@ -91,14 +91,18 @@ def _with_short_reason(value: str, limit: int) -> str:
         raw["why"] = shortened(raw["why"], limit)
         if "then" in raw:
             raw["then"] = [_with_short_reason(queued, limit) for queued in raw["then"]]
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return value
     return min(value, json.dumps(raw), key=len)
 
 
 def _size(key: str, value: str) -> int:
-    return len(f"{key}{value}".encode(errors="surrogatepass")) + _FRAMING
+    return len(f"{key}{value}".encode(errors="surrogatepass")) + _PROTOBUF_OVERHEAD
 
 
 def _total_size(labels: Mapping[str, str]) -> int:
     return sum(_size(key, value) for key, value in labels.items())
+
+
+# Former names, which are released.
+within_limits = fit_labels_to_limit

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 
 
 @dataclass(frozen=True, slots=True)
-class Unconfirmed:
+class UnconfirmedServices:
     """The services whose only evidence for a version is that their tasks exit with 0.
 
     Attributes:
@@ -25,10 +25,10 @@ class Unconfirmed:
         return json.dumps({"services": sorted(self.services), "late": self.was_confirmed})
 
     @classmethod
-    def read(cls, text: str) -> Unconfirmed:
+    def read(cls, text: str) -> UnconfirmedServices:
         """Parse the label's value. A damaged one names no service, so the tasks decide."""
         try:
             raw = json.loads(text)
             return cls(frozenset(map(str, raw["services"])), bool(raw.get("late")))
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return cls()

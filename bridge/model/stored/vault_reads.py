@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.model.versions.labels import PREFIX, read_source, source_label
 from bridge.model.versions.source import Source
@@ -75,7 +75,7 @@ class VaultRead:
                 answer = FreshPaths(documents, raw["error"], float(raw["began"]), is_unchanged)
             secrets = tuple(map(str, raw["secrets"]))
             return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return None
 
 

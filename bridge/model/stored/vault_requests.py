@@ -9,8 +9,8 @@ import json
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 
-from bridge.errors import NOT_UNDERSTOOD
-from bridge.model.text.times import instant, moment
+from bridge.errors import PARSE_ERRORS
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.labels import PREFIX
 
 VAULT_REQUESTS = f"{PREFIX}vault-requests"
@@ -18,8 +18,8 @@ VAULT_REQUESTS = f"{PREFIX}vault-requests"
 KEPT_ANSWERS = 10
 """As many as Vault keeps versions by default."""
 
-KEPT_UNDONE = 5
-KEPT_FOR = 86400.0
+MAX_OLD_FAILED_ANSWERS = 5
+OLD_ANSWER_SECONDS = 86400.0
 """How many older answers are kept that are not ``done``, and for how many seconds.
 
 Otherwise a burst of requests would hide that some of them have had no effect.
@@ -35,7 +35,7 @@ class RequestResult(StrEnum):
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Answer:
+class RequestAnswer:
     """The answer to one version of the request path. It quotes no field that was not understood.
 
     Attributes:
@@ -55,7 +55,7 @@ class Answer:
     at: str = ""
 
     @property
-    def is_for_lost(self) -> bool:
+    def is_for_dropped_versions(self) -> bool:
         """Whether it stands for versions that Vault dropped before they were read."""
         return self.result == RequestResult.SKIPPED and not self.created
 
@@ -77,19 +77,21 @@ class RequestLog:
     path: str = ""
     after: str = ""
     path_created: str = ""
-    answers: tuple[Answer, ...] = ()
+    answers: tuple[RequestAnswer, ...] = ()
     problem: str = ""
     read_from: str | None = field(default=None, repr=False, compare=False)
 
-    def answered(self, answer: Answer, path_created: str) -> RequestLog:
+    def with_answer(self, answer: RequestAnswer, path_created: str) -> RequestLog:
         """Return the log after one more answer."""
         return replace(
             self,
-            after=max(self.after, answer.created or self.after, key=instant),
+            after=max(self.after, answer.created or self.after, key=parse_nanoseconds),
             path_created=path_created,
-            answers=_kept((*self.answers, answer)),
+            answers=_answers_to_keep((*self.answers, answer)),
             problem="",
         )
+
+    answered = with_answer  # released name
 
     def write(self) -> str:
         """Return the label's value."""
@@ -104,7 +106,7 @@ class RequestLog:
             raw = json.loads(text or "")
             after = str(raw["after"])
             if after:
-                instant(after)
+                parse_nanoseconds(after)
             return cls(
                 path=str(raw["path"]),
                 after=after,
@@ -113,19 +115,25 @@ class RequestLog:
                 problem=str(raw["problem"]),
                 read_from=text,
             )
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             return cls(read_from=text)
 
 
-def _kept(answers: tuple[Answer, ...]) -> tuple[Answer, ...]:
+def _answers_to_keep(answers: tuple[RequestAnswer, ...]) -> tuple[RequestAnswer, ...]:
     older, latest = answers[:-KEPT_ANSWERS], answers[-KEPT_ANSWERS:]
-    since = moment(latest[-1].at) - KEPT_FOR
-    undone = [a for a in older if a.result != RequestResult.DONE and moment(a.at) > since]
+    since = parse_seconds(latest[-1].at) - OLD_ANSWER_SECONDS
+    undone = [a for a in older if a.result != RequestResult.DONE and parse_seconds(a.at) > since]
     # Lost requests go last: nothing else shows that they were ever written.
-    kept = sorted(undone, key=lambda answer: answer.is_for_lost)[-KEPT_UNDONE:]
+    kept = sorted(undone, key=lambda answer: answer.is_for_dropped_versions)[
+        -MAX_OLD_FAILED_ANSWERS:
+    ]
     return (*(answer for answer in undone if answer in kept), *latest)
 
 
-def _read_answer(raw: dict[str, object]) -> Answer:
+def _read_answer(raw: dict[str, object]) -> RequestAnswer:
     keys = ("created", "result", "message", "request", "by", "at")
-    return Answer(version=int(str(raw["version"])), **{key: str(raw[key]) for key in keys})
+    return RequestAnswer(version=int(str(raw["version"])), **{key: str(raw[key]) for key in keys})
+
+
+# Former names, which are released.
+Answer = RequestAnswer

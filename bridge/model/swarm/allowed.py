@@ -25,7 +25,7 @@ from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Reference
-from bridge.model.swarm.spec import Raw, edited_file, new_file
+from bridge.model.swarm.spec import RawReference, edited_file, new_file
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import is_version_name
 
@@ -55,47 +55,54 @@ class Allowance:
     docker_secrets: Mapping[str, DockerSecret]
 
     @cached_property
-    def movable(self) -> list[Reference]:
+    def replaceable_references(self) -> list[Reference]:
         """The present references that a version may replace."""
         names = {self.secret.name}
         # The files of a renamed secret are one version, and leave together.
-        names.update(filter(None, map(self._secret_of, filter(self._precedes, self.present))))
+        names.update(filter(None, map(self._secret_of, filter(self._is_predecessor, self.present))))
         return [
             ref
             for ref in self.present
-            if self._secret_of(ref) in names or self._precedes(ref) or self._was_removed(ref)
+            if self._secret_of(ref) in names or self._is_predecessor(ref) or self._was_removed(ref)
         ]
 
+    movable = property(lambda self: self.replaceable_references)  # released name
+
     @cached_property
-    def recorded(self) -> list[Reference]:
+    def restorable_references(self) -> list[Reference]:
         """The references that a rollback may restore."""
         return [Reference.read(raw) for record in self.records for raw in record.before]
 
+    recorded = property(lambda self: self.restorable_references)  # released name
+
     def may_get(self, reference: Reference) -> bool:
         """Return whether the service may get a reference that it does not have."""
-        if reference in self.recorded:
+        if reference in self.restorable_references:
             return True
-        return self._secret_of(reference) == self.secret.name and _file(reference) in self._places
+        return (
+            self._secret_of(reference) == self.secret.name
+            and _file(reference) in self._allowed_files
+        )
 
     def may_lose(self, reference: Reference, added: Collection[Reference]) -> bool:
         """Return whether a present reference may go, in an update that adds some others."""
-        if reference not in self.movable:
+        if reference not in self.replaceable_references:
             return False
         if self.files or any(not record.done for record in self.records):
             return True
         return any(_file(other) == _file(reference) for other in added)
 
     @cached_property
-    def _places(self) -> list[Raw]:
+    def _allowed_files(self) -> list[RawReference]:
         """The files in which the service may have the secret."""
-        present = [_file(reference) for reference in self.movable]
-        places = [*present, *map(_file, self.recorded)]
+        present = [_file(reference) for reference in self.replaceable_references]
+        places = [*present, *map(_file, self.restorable_references)]
         for fields in self.files:
             places += [edited_file(file, fields) for file in present]
             places += [new_file(fields, name) for name in self.secret.names.values()]
         return places
 
-    def _precedes(self, reference: Reference) -> bool:
+    def _is_predecessor(self, reference: Reference) -> bool:
         """Return whether a reference is to a forerunner of the secret in a mapped service."""
         if not self.files or self._labels(reference).get(INSTANCE, self.instance) != self.instance:
             return False
@@ -145,11 +152,13 @@ def forbidden_change(
 def _others_keep_their_order(
     before: Sequence[Reference], after: Sequence[Reference], allowances: Collection[Allowance]
 ) -> bool:
-    movable = {reference for allowance in allowances for reference in allowance.movable}
+    movable = {
+        reference for allowance in allowances for reference in allowance.replaceable_references
+    }
     others = [reference for reference in before if reference not in movable]
     return others == [reference for reference in after if reference in others]
 
 
-def _file(reference: Reference) -> Raw:
-    file: Raw = reference.write()["File"]
+def _file(reference: Reference) -> RawReference:
+    file: RawReference = reference.write()["File"]
     return file

@@ -22,7 +22,7 @@ from dataclasses import replace
 from typing import Any
 
 from bridge.model.stored.docker_secret import SECRET
-from bridge.model.stored.marks import OF
+from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, grouped
@@ -31,12 +31,12 @@ from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, ALIASED, FILE, IN
 _NOT_PLAIN = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
 
-def by_version(view: SwarmView) -> SwarmView:
+def with_version_ids(view: SwarmView) -> SwarmView:
     """Return the view with each Docker secret id in specs and tasks replaced by its version id."""
     if all(secret.labels.keys().isdisjoint(_NOT_PLAIN) for secret in view.secrets):
         return view
-    owners = _Owners(view)
-    standing_in = frozenset(owners.standing_in())
+    owners = _VersionResolver(view)
+    standing_in = frozenset(owners.substitute_ids())
     return replace(
         view,
         services=tuple(map(owners.service, view.services)),
@@ -72,24 +72,24 @@ def _baselines(view: SwarmView) -> Iterator[Mapping[str, Any]]:
 
     A finished rollout is not rolled back once its version, or a newer one, is good.
     """
-    for version in view.mirrors:
+    for version in view.versions:
         for record in version.records.values():
-            if not record.done or (record.before and not _has_good_since(version, view)):
+            if not record.done or (record.before and not _has_same_or_newer_good(version, view)):
                 yield from record.before
 
 
-def _has_good_since(version: SecretVersion, view: SwarmView) -> bool:
-    own = view.mirrors_of(version.instance, version.secret)
-    return any(other.may_be_followed and version.order <= other.order for other in own)
+def _has_same_or_newer_good(version: SecretVersion, view: SwarmView) -> bool:
+    own = view.versions_of(version.instance, version.secret)
+    return any(other.is_rollout_complete and version.order <= other.order for other in own)
 
 
-class _Owners:
+class _VersionResolver:
     """Finds the version that each of a bridge's Docker secrets belongs to."""
 
     def __init__(self, view: SwarmView) -> None:
         self._view = view
         self._version_by_docker_id = {
-            file.id: owner for owner in view.mirrors for file in owner.files.values()
+            file.id: owner for owner in view.versions for file in owner.files.values()
         }
         self._file_of: dict[str, str] = {}
         self._original: dict[str, str] = {}
@@ -101,7 +101,7 @@ class _Owners:
         self._secret_of = {
             id_: (v.instance, v.secret) for id_, v in self._version_by_docker_id.items()
         }
-        for stray in view.strays:
+        for stray in view.orphaned_parts:
             self._secret_of[stray.id] = stray.labels.get(INSTANCE, ""), stray.labels[SECRET]
         self._cache: dict[tuple[str, frozenset[str]], dict[str, str]] = {}
 
@@ -128,12 +128,16 @@ class _Owners:
             if file_id in self._version_by_docker_id
         )
 
-    def standing_in(self) -> Iterator[str]:
+    def substitute_ids(self) -> Iterator[str]:
         view = self._view
         uses = {(service.id, service.secret_ids) for service in view.services}
         uses |= {(task.service_id, task.secret_ids) for task in view.tasks if task.unfinished}
         pairs = [pair for use in uses for pair in self._versions(*use).items()]
-        pairs += [(ref["SecretID"], ref[OF]) for ref in _baselines(view) if OF in ref]
+        pairs += [
+            (ref["SecretID"], ref[VERSION_ID_KEY])
+            for ref in _baselines(view)
+            if VERSION_ID_KEY in ref
+        ]
         for docker_id, version_id in pairs:
             if self._own_id(docker_id) != version_id:
                 yield self._original.get(docker_id, docker_id)
@@ -176,38 +180,42 @@ class _Owners:
             for docker_id in ids
             if docker_id in self._version_by_docker_id
         )
-        if not all(_is_settled(version, service_id) for version in own):
+        if not all(_is_known_to_work(version, service_id) for version in own):
             return None
         originals = {self._original.get(docker_id, docker_id) for docker_id in ids}
-        same = (v for v in self._view.mirrors_of(*secret) if v.unchanged >= originals)
-        later = [version for version in same if _may_count(version, service_id)]
+        same = (v for v in self._view.versions_of(*secret) if v.unchanged >= originals)
+        later = [version for version in same if _may_count_as_having(version, service_id)]
         return max(later, key=lambda version: version.created, default=None)
 
 
 def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
     """Yield the id, version and file of each alias; tasks may still have one that was removed."""
     # Versions with the same bytes pass an alias on, and the last one that had it counts.
-    for version in sorted(view.mirrors, key=lambda version: version.created):
+    for version in sorted(view.versions, key=lambda version: version.created):
         for alias_id, file in version.former_aliases.items():
             if alias_id not in view.alias_by_id:  # else its own labels say what it holds
                 yield alias_id, version, file
     for alias in view.alias_by_id.values():
-        if held_version := view.mirror_by_id.get(alias.version_id or ""):
+        if held_version := view.version_by_id.get(alias.version_id or ""):
             yield alias.id, held_version, alias.file
 
 
-def _is_settled(version: SecretVersion, service_id: str) -> bool:
+def _is_known_to_work(version: SecretVersion, service_id: str) -> bool:
     """Return whether a service is known to work on a version, so that no verdict is pending."""
-    doubt = version.unproven_record(service_id) or version.aside_for(service_id)
-    return not doubt and bool(version.may_be_followed or version.has_baked(service_id))
+    doubt = version.unproven_record(service_id) or version.quarantine_for(service_id)
+    return not doubt and bool(version.is_rollout_complete or version.has_baked(service_id))
 
 
-def _may_count(version: SecretVersion, service_id: str) -> bool:
+def _may_count_as_having(version: SecretVersion, service_id: str) -> bool:
     """Return whether a service with equal content may count as having this version.
 
     It may not if the version is quarantined, or is being rolled out: old and new tasks must then
     remain distinguishable.
     """
     record = version.open_record(service_id)
-    rolled_out = record is not None and not (record.back or version.id in record.before_ids)
-    return not (rolled_out or version.aside_for(service_id))
+    rolled_out = record is not None and not (record.back or version.id in record.baseline_ids)
+    return not (rolled_out or version.quarantine_for(service_id))
+
+
+# Former names, which are released.
+by_version = with_version_ids

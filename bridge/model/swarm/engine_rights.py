@@ -16,10 +16,10 @@ from bridge.model.versions.labels import PREFIX
 VERSION_PREFIX = r"/v1\.[0-9]+"
 """The prefix of every path, optional only for ``/version``."""
 
-GUARDED = "VaultBridgeGuard"
+GUARD_VERSION_KEY = "VaultBridgeGuard"
 """Key that the guard adds to the answer of ``/version``, with its own version."""
 
-GUARD_RULE = "the guard's rule"
+GUARD_REFUSAL_PREFIX = "the guard's rule"
 """The words with which each refusal of the guard begins."""
 
 GUARD_WITHOUT_ENGINE = "the guard has no usable answer from"
@@ -34,7 +34,7 @@ _PARTS = {"id": "[a-z0-9]{25}", "image": r"(?!.*\.\.)(%(2F|3A|40)|[A-Za-z0-9._-]
 
 
 @dataclass(frozen=True, slots=True)
-class Right:
+class EngineRight:
     """One permitted call of the Engine API.
 
     Attributes:
@@ -54,9 +54,11 @@ class Right:
     def __str__(self) -> str:
         return f"{self.method} {self.path}"
 
-    def place(self, parts: Mapping[str, str]) -> str:
+    def path_with(self, parts: Mapping[str, str]) -> str:
         """Return the path with its parameters filled in."""
         return self.path.format(**{key: quote(part, safe="") for key, part in parts.items()})
+
+    place = path_with  # released name
 
     @property
     def pattern(self) -> str:
@@ -74,7 +76,7 @@ class Right:
 
 def guard_rule_in(message: str) -> str | None:
     """Return the name of the guard's rule that an error quotes; None for any other error."""
-    match = re.search(f"{GUARD_RULE} `([a-z]+)`", message)
+    match = re.search(f"{GUARD_REFUSAL_PREFIX} `([a-z]+)`", message)
     return match[1] if match else None
 
 
@@ -112,40 +114,48 @@ def _by_ids(key: str) -> str:
     return _filters(id_filters(key, [_ID])).replace(f"%22{_ID}%22", id_list)
 
 
-VERSION = Right("GET", "/version", "find out the engine's API version")
-SERVICES = Right(
+VERSION = EngineRight("GET", "/version", "find out the engine's API version")
+SERVICES = EngineRight(
     "GET", "/services", "see which services use which version", f"({_by_ids('id')}&)?status=true"
 )
-SERVICE = Right("GET", "/services/{id}", "read a service's spec before updating it")
-UPDATE_SERVICE = Right("POST", "/services/{id}/update", "roll a service to another version", _INDEX)
-TASKS = Right(
+SERVICE = EngineRight("GET", "/services/{id}", "read a service's spec before updating it")
+UPDATE_SERVICE = EngineRight(
+    "POST", "/services/{id}/update", "roll a service to another version", _INDEX
+)
+TASKS = EngineRight(
     "GET",
     "/tasks",
     "see which tasks are running, and on which version",
     f"({_by_ids('service')})?",
 )
-NODES = Right("GET", "/nodes", "see which nodes are down")
-SECRETS = Right("GET", "/secrets", "list the versions; Docker never returns their values")
-SECRET = Right("GET", "/secrets/{id}", "read a secret's labels before updating them")
-CREATE_SECRET = Right("POST", "/secrets/create", "create the Docker secret for a new version")
-LABEL_SECRET = Right(
+NODES = EngineRight("GET", "/nodes", "see which nodes are down")
+SECRETS = EngineRight("GET", "/secrets", "list the versions; Docker never returns their values")
+SECRET = EngineRight("GET", "/secrets/{id}", "read a secret's labels before updating them")
+CREATE_SECRET = EngineRight("POST", "/secrets/create", "create the Docker secret for a new version")
+LABEL_SECRET = EngineRight(
     "POST", "/secrets/{id}/update", "write labels, and compare a secret's content", _INDEX
 )
-REMOVE_SECRET = Right("DELETE", "/secrets/{id}", "remove a version that is no longer needed")
-CONFIGS = Right("GET", "/configs", "read the bridge's state config and leader lease", _OWN_CONFIGS)
-CREATE_CONFIG = Right("POST", "/configs/create", "create the state config and the leader lease")
-LABEL_CONFIG = Right(
+REMOVE_SECRET = EngineRight("DELETE", "/secrets/{id}", "remove a version that is no longer needed")
+CONFIGS = EngineRight(
+    "GET", "/configs", "read the bridge's state config and leader lease", _OWN_CONFIGS
+)
+CREATE_CONFIG = EngineRight(
+    "POST", "/configs/create", "create the state config and the leader lease"
+)
+LABEL_CONFIG = EngineRight(
     "POST", "/configs/{id}/update", "renew the leader lease, and store the bridge's state", _INDEX
 )
-EVENTS = Right("GET", "/events", "notice changes in the swarm at once", _filters(event_filters()))
-INFO = Right("GET", "/info", "let `check` see that the engine is a manager", optional=True)
-SWARM = Right(
+EVENTS = EngineRight(
+    "GET", "/events", "notice changes in the swarm at once", _filters(event_filters())
+)
+INFO = EngineRight("GET", "/info", "let `check` see that the engine is a manager", optional=True)
+SWARM = EngineRight(
     "GET",
     "/swarm",
     "let `check` see whether autolock is on; the response includes the swarm's join tokens",
     optional=True,
 )
-IMAGE = Right(
+IMAGE = EngineRight(
     "GET", "/images/{image}/json", "let `check` see the health checks of images", optional=True
 )
 
@@ -156,3 +166,7 @@ RIGHTS = (
     *(CONFIGS, CREATE_CONFIG, LABEL_CONFIG, EVENTS),
     *(INFO, SWARM, IMAGE),
 )
+
+
+# Former names, which are released.
+Right = EngineRight

@@ -16,7 +16,7 @@ from functools import lru_cache
 from typing import Any
 
 from bridge.model.configuration.desired import FileFields
-from bridge.model.swarm.service import SECRETS, short_target
+from bridge.model.swarm.service import SECRETS_DIRECTORY, short_target
 from bridge.model.versions.labels import PREFIX, WOKEN
 
 _MODE = re.compile(r"0o?([0-7]{1,4})")
@@ -28,8 +28,8 @@ def read_target(text: str) -> str:
     parts = text.removeprefix("/").split("/")
     if any(part in {"", ".", ".."} for part in parts) or not text.isprintable():
         raise ValueError("a file name is needed, or a path without `..`")
-    if short_target(text) == SECRETS:
-        raise ValueError(f"{SECRETS} is the folder of the secrets' files, and no file")
+    if short_target(text) == SECRETS_DIRECTORY:
+        raise ValueError(f"{SECRETS_DIRECTORY} is the folder of the secrets' files, and no file")
     return short_target(text)
 
 
@@ -63,7 +63,7 @@ _READERS: Mapping[str, Callable[[str], Any]] = {
 }
 
 
-def asks_of(labels: Mapping[str, str]) -> dict[str, str]:
+def secret_request_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the values of the labels by which a service requests secrets, by secret name.
 
     A bare ``vault-bridge.`` label keeps that as its name, which no secret can have. It must not
@@ -77,7 +77,7 @@ def asks_of(labels: Mapping[str, str]) -> dict[str, str]:
 
 
 @lru_cache(maxsize=4096)
-def read_ask(value: str) -> FileFields | str:
+def read_request_label(value: str) -> FileFields | str:
     """Parse a request label's value into file fields, or return an error message."""
     fields: dict[str, Any] = {}
     for part in value.split(",") if value.strip() else ():
@@ -95,3 +95,8 @@ def read_ask(value: str) -> FileFields | str:
 
 
 _KNOWN_FIELDS = f"{', '.join(_READERS)}, or an empty value"
+
+
+# Former names, which are released.
+asks_of = secret_request_labels
+read_ask = read_request_label

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-FINGERPRINT, FRAME, UNFORCED_FRAME = "Fingerprint", "Frame", "UnforcedFrame"
+FINGERPRINT, TEMPLATE_HASH_KEY, UNFORCED_TEMPLATE_HASH_KEY = "Fingerprint", "Frame", "UnforcedFrame"
 """Keys of a TaskTemplate in which the guard gives the fingerprints of the spec that it hides."""
 
 
@@ -25,51 +25,51 @@ def fingerprint(spec: Mapping[str, Any]) -> str:
     return _digest(template)
 
 
-def frame_of(spec: Mapping[str, Any]) -> str:
+def template_hash_without_secrets(spec: Mapping[str, Any]) -> str:
     """Return the template hash: the fingerprint of a TaskTemplate without its secrets.
 
     The bridge's own rollouts leave it unchanged.
     """
     template = dict(spec.get("TaskTemplate") or {})
-    if FRAME in template:
-        return str(template[FRAME])
+    if TEMPLATE_HASH_KEY in template:
+        return str(template[TEMPLATE_HASH_KEY])
     container = template.get("ContainerSpec") or {}
     template["ContainerSpec"] = {key: container[key] for key in container if key != "Secrets"}
     return _digest(template)
 
 
-def unforced_frame_of(spec: Mapping[str, Any]) -> str:
+def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
     """Return the template hash without the counter of ``--force``, which only restarts tasks.
 
     The guards up to 0.6.0 give only the hash with that counter.
     """
     template = dict(spec.get("TaskTemplate") or {})
-    if UNFORCED_FRAME in template:
-        return str(template[UNFORCED_FRAME])
+    if UNFORCED_TEMPLATE_HASH_KEY in template:
+        return str(template[UNFORCED_TEMPLATE_HASH_KEY])
     template.pop("ForceUpdate", None)
-    return frame_of({"TaskTemplate": template})
+    return template_hash_without_secrets({"TaskTemplate": template})
 
 
-def release_of(task_spec: Mapping[str, Any]) -> str:
+def release_hash(task_spec: Mapping[str, Any]) -> str:
     """Return a task's template hash, without the placement, whose change need not replace it."""
-    return frame_of(_without_placement(task_spec))
+    return template_hash_without_secrets(_without_placement(task_spec))
 
 
-def unforced_release_of(task_spec: Mapping[str, Any]) -> str:
+def release_hash_ignoring_force(task_spec: Mapping[str, Any]) -> str:
     """Return that hash without the counter of ``--force``, unless an older guard hides it."""
-    return unforced_frame_of(_without_placement(task_spec))
+    return template_hash_ignoring_force(_without_placement(task_spec))
 
 
 def _without_placement(task_spec: Mapping[str, Any]) -> dict[str, Any]:
     return {"TaskTemplate": {key: task_spec[key] for key in task_spec if key != "Placement"}}
 
 
-def setup_of(spec: Mapping[str, Any]) -> str:
+def service_settings_hash(spec: Mapping[str, Any]) -> str:
     """Return the fingerprint of a service's mode, ports and update settings."""
     return _digest([spec.get(key) for key in ("Mode", "EndpointSpec", "UpdateConfig")])
 
 
-def surroundings_of(nodes: Iterable[Mapping[str, Any]]) -> str:
+def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
     """Return the fingerprint of the scheduler's inputs: nodes, their states and resources."""
     summaries = [
         [
@@ -92,3 +92,9 @@ def _part(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
 
 def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
+
+
+# Former names, which are released.
+frame_of = template_hash_without_secrets
+setup_of = service_settings_hash
+surroundings_of = scheduler_inputs_hash

@@ -71,7 +71,7 @@ def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class LinkedObjects:
     """Linked objects, given by their keys, which include those of objects that were removed.
 
     Attributes:
@@ -81,9 +81,9 @@ class Group:
     keys: frozenset[Key]
     shared: frozenset[Key] = frozenset()
 
-    def __or__(self, other: Group) -> Group:
+    def __or__(self, other: LinkedObjects) -> LinkedObjects:
         keys = self.keys | other.keys
-        return Group(keys, (self.shared | other.shared) - keys)
+        return LinkedObjects(keys, (self.shared | other.shared) - keys)
 
     @property
     def ids(self) -> set[str]:
@@ -117,7 +117,7 @@ class Group:
             secrets=tuple([secret for secret in swarm.secrets if secret.id in ids]),
             services=tuple([service for service in swarm.services if service.id in ids]),
             tasks=tuple([task for task in swarm.tasks if task.service_id in ids]),
-            part_of=swarm,
+            whole_view=swarm,
         )
 
 
@@ -148,7 +148,7 @@ class _Node(NamedTuple):
         return (*self.keys, *self.services, *self.mounts)
 
 
-class Links:
+class LinkIndex:
     """An index of the links in a swarm, which follows it from one view to the next."""
 
     def __init__(self) -> None:
@@ -158,7 +158,7 @@ class Links:
         self._nodes: dict[Key, _Node] = {}
         self._holders: dict[Key, list[_Node]] = {}
 
-    def follow_swarm(self, swarm: SwarmView) -> set[Key]:
+    def index_swarm(self, swarm: SwarmView) -> set[Key]:
         """Index a view; return the keys of the objects that differ from the previous one."""
         before = self._swarm
         changed: set[Key] = set()
@@ -181,7 +181,7 @@ class Links:
         self._swarm = swarm
         return changed
 
-    def follow_configuration(self, secrets: tuple[DesiredSecret, ...]) -> set[Key]:
+    def index_configuration(self, secrets: tuple[DesiredSecret, ...]) -> set[Key]:
         """Index the configured secrets; return the keys of those that have changed."""
         before, self._configured = self._configured, secrets
         changed: set[Key] = set()
@@ -191,10 +191,10 @@ class Links:
             for key in changed_keys(former, present):
                 secret = present.get(key)
                 changed |= self._put(key, _configured_node(secret) if secret else None)
-            changed |= self._follow_patterns(secrets)
+            changed |= self._reindex_patterns(secrets)
         return changed
 
-    def _follow_patterns(self, secrets: Iterable[DesiredSecret]) -> set[Key]:
+    def _reindex_patterns(self, secrets: Iterable[DesiredSecret]) -> set[Key]:
         """Index again the Docker secrets that a new or removed ``adopt_names`` pattern matches."""
         patterns = frozenset(pattern for secret in secrets for pattern in name_patterns(secret))
         differing, self._patterns = patterns ^ self._patterns, patterns
@@ -204,7 +204,7 @@ class Links:
                 changed |= self._put(secret.id, _docker_secret_node(secret, patterns))
         return changed
 
-    def group_of(self, keys: Iterable[Key], at_rest: AtRest | None = None) -> Group:
+    def group_of(self, keys: Iterable[Key], at_rest: AtRest | None = None) -> LinkedObjects:
         """Return all objects that are linked to any of the keys.
 
         Args:
@@ -239,7 +239,7 @@ class Links:
                     shared |= unfollowed
                 else:
                     pending.append(secret)
-        return Group(frozenset(followed), frozenset(shared - followed))
+        return LinkedObjects(frozenset(followed), frozenset(shared - followed))
 
     def _shared_keys(self, secret: Key, at_rest: AtRest | None, linking: set[Key]) -> set[Key]:
         """Return the keys of a secret that links no services; none if it does link them.
@@ -252,14 +252,14 @@ class Links:
             return {secret}  # all services may share a certificate that no bridge has to do with
         if at_rest is None or secret in linking:
             return set()
-        keys, users = self._up_to_services(secret)
+        keys, users = self._keys_linked_without_services(secret)
         names = _names(_SECRET, keys)
         if users >= MANY_SERVICES and names and all(map(at_rest, names)):
             return keys
         linking |= keys
         return set()
 
-    def _up_to_services(self, secret: Key) -> tuple[set[Key], int]:
+    def _keys_linked_without_services(self, secret: Key) -> tuple[set[Key], int]:
         """Return the keys that are linked through no service, and the most services of one."""
         keys: set[Key] = set()
         most_users = 0
@@ -276,9 +276,9 @@ class Links:
                 pending += node.keys
         return keys, most_users
 
-    def everything(self) -> Group:
+    def everything(self) -> LinkedObjects:
         """Return the group of all objects."""
-        return Group(frozenset(self._holders))
+        return LinkedObjects(frozenset(self._holders))
 
     def _concerns_a_bridge(self, secret_id: Key) -> bool:
         """Return whether a managed object names a Docker secret, even one that was removed."""
@@ -294,7 +294,7 @@ class Links:
         former = self._nodes.pop(own_key, None)
         if former:
             changed.update(former.keys, former.services)
-            changed.update(filter(self._concerns_a_bridge, _dropped(former, node)))
+            changed.update(filter(self._concerns_a_bridge, _dropped_secret_ids(former, node)))
             for key in former.links:
                 holders = self._holders[key]
                 holders.remove(former)
@@ -307,7 +307,7 @@ class Links:
         return changed
 
 
-def _dropped(former: _Node, node: _Node | None) -> set[str]:
+def _dropped_secret_ids(former: _Node, node: _Node | None) -> set[str]:
     """Return the ids of the Docker secrets that a service no longer mounts, or no longer needs."""
     if node is None:
         return set(former.mounts)
@@ -347,7 +347,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
     yield from version.unchanged
     yield from (part.id for part in version.parts.values())
     for record in version.records.values():
-        yield from record.before_ids
+        yield from record.baseline_ids
         yield from (reference["SecretID"] for reference in record.before)
     # These lead to its hand-made Docker secrets once the entry is gone.
     yield from map(docker_name_key, listed_names(version))
@@ -355,7 +355,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
         yield from _keys_of_name(version.secret)
     for deploy in version.deploys.values():
         yield docker_name_key(deploy.named)
-    yield from (("credential", tie) for tie in version.ties)
+    yield from (("credential", tie) for tie in version.credential_keys)
     if version.leased and not source.has_lease:
         yield "role", (source.namespace, source.mount, version.leased.role)
 
@@ -367,7 +367,7 @@ def _keys_of_name(name: str) -> tuple[Key, Key]:
 
 def _configured_node(secret: DesiredSecret) -> _Node:
     keys: list[Key] = [secret_key(secret.name), secret.source]
-    for name in (secret.name, *secret.known_as):
+    for name in (secret.name, *secret.hand_made_base_names):
         keys += _keys_of_name(name)
     keys += ((_PATTERN, pattern) for pattern in name_patterns(secret))
     services = dict.fromkeys(service_key(mapping.service) for mapping in secret.services)

@@ -43,7 +43,7 @@ class Node:
             attributes=attributes,
         )
 
-    def may_take(self, constraints: Iterable[str]) -> bool:
+    def may_accept_task(self, constraints: Iterable[str]) -> bool:
         """Return False only if the node is known to take no new task with these constraints."""
         return not self.unavailable and self.may_meet(constraints)
 
@@ -51,7 +51,7 @@ class Node:
         """Return False only if a constraint is known to exclude this node."""
         return all(self._meets(constraint) is not False for constraint in constraints)
 
-    def is_known_to_take(self, constraints: Iterable[str]) -> bool:
+    def surely_accepts_task(self, constraints: Iterable[str]) -> bool:
         """Return whether the node takes new tasks, and each constraint was found to hold."""
         return not self.unavailable and all(map(self._meets, constraints))
 

@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.service import Kind, Service, Task
+from bridge.model.swarm.service import Service, ServiceMode, Task
 
 UNAVAILABLE = "not available for new tasks"
 UNSATISFIED = "scheduling constraints not satisfied"
 """The words of Swarm's scheduler for the two filters that are judged here."""
 
-_MOST_NAMES = 3
+_MAX_NAMES_LISTED = 3
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class NoNode:
+class Unschedulable:
     """The finding that an update of a service cannot be scheduled.
 
     Attributes:
@@ -36,7 +36,9 @@ class NoNode:
     is_outdated: bool = False
 
 
-def no_node_for(service: Service, tasks: Sequence[Task], nodes: Sequence[Node]) -> NoNode | None:
+def why_unschedulable(
+    service: Service, tasks: Sequence[Task], nodes: Sequence[Node]
+) -> Unschedulable | None:
     """Return why a service's tasks cannot be replaced; None if they can, or if that is unknown.
 
     Args:
@@ -45,43 +47,45 @@ def no_node_for(service: Service, tasks: Sequence[Task], nodes: Sequence[Node]) 
     if not service.desired_tasks or service.torn:
         return None
     live = [task for task in tasks if task.live and not task.lost]
-    if service.exits and not live:
+    if service.runs_to_completion and not live:
         return None  # it has finished, and needs no node
     unplaced = all(task.state in ("new", "pending") for task in live)
-    if why := _by_nodes(service, nodes):
-        return NoNode(why=why, unplaced=unplaced)
-    if unplaced and (refusal := _by_scheduler(service, live, nodes)):
+    if why := _reason_from_nodes(service, nodes):
+        return Unschedulable(why=why, unplaced=unplaced)
+    if unplaced and (refusal := _reason_from_scheduler(service, live, nodes)):
         return refusal
-    if service.kind == Kind.GLOBAL:
+    if service.kind == ServiceMode.GLOBAL:
         return _on_paused_nodes(live, nodes)
     return None
 
 
-def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> NoNode | None:
+def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> Unschedulable | None:
     """Swarm skips a global service's paused nodes, so a rollout would leave two versions."""
     used = {task.node for task in tasks if task.running}
     paused = [node for node in nodes if node.id in used and node.unavailable == "paused"]
-    return NoNode(why=_unavailable_message(paused), partly=True) if paused else None
+    return Unschedulable(why=_unavailable_message(paused), partly=True) if paused else None
 
 
-def _by_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
+def _reason_from_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
     constraints = service.constraints or ()  # hidden ones could only exclude further nodes
-    if not nodes or any(node.may_take(constraints) for node in nodes):
+    if not nodes or any(node.may_accept_task(constraints) for node in nodes):
         return None
     if fitting := [node for node in nodes if node.may_meet(constraints)]:
         return _unavailable_message(fitting)
     return f"{UNSATISFIED} on any node: {', '.join(constraints)}"
 
 
-def _by_scheduler(
+def _reason_from_scheduler(
     service: Service, waiting: Sequence[Task], nodes: Sequence[Node]
-) -> NoNode | None:
+) -> Unschedulable | None:
     """Return the scheduler's error for a task of the present spec, unless the nodes refute it."""
     refused = (t for t in waiting if t.unplaced and service.secret_ids <= t.secret_ids)
     latest = max(refused, key=lambda task: (task.created, task.seen), default=None)
     if latest is None or _is_refuted(latest.error, service, nodes):
         return None
-    return NoNode(why=latest.error, unplaced=True, is_outdated=_is_abandoned(latest, service))
+    return Unschedulable(
+        why=latest.error, unplaced=True, is_outdated=_is_abandoned(latest, service)
+    )
 
 
 def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
@@ -91,7 +95,7 @@ def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
     if not all(UNAVAILABLE in cause or UNSATISFIED in cause for cause in error.split(";")):
         return False
     # For a constraint such as `node.ip==10.0.0.9`, only Swarm knows.
-    return any(node.is_known_to_take(service.constraints) for node in nodes)
+    return any(node.surely_accepts_task(service.constraints) for node in nodes)
 
 
 def _is_abandoned(task: Task, service: Service) -> bool:
@@ -111,9 +115,9 @@ def skipped_nodes(service: Service, tasks: Sequence[Task], wanted: frozenset[str
 
     No update replaces such a task. Swarm does so once its node is active again.
     """
-    if service.kind != Kind.GLOBAL:
+    if service.kind != ServiceMode.GLOBAL:
         return set()
-    staying = [task for task in tasks if task.on_paused_node and task.live and not task.ending]
+    staying = [task for task in tasks if task.on_paused_node and task.live and not task.should_stop]
     # With start-first, a node may be paused just after it got the successor.
     reached = {task.node for task in staying if wanted <= task.secret_ids}
     return {task.node for task in staying} - reached
@@ -121,8 +125,8 @@ def skipped_nodes(service: Service, tasks: Sequence[Task], wanted: frozenset[str
 
 def _unavailable_message(nodes: Sequence[Node]) -> str:
     states = sorted(f"{node.name} is {node.unavailable}" for node in nodes)
-    listed = ", ".join(states[:_MOST_NAMES])
-    if len(states) > _MOST_NAMES:
-        listed += f", and {len(states) - _MOST_NAMES} more"
+    listed = ", ".join(states[:_MAX_NAMES_LISTED])
+    if len(states) > _MAX_NAMES_LISTED:
+        listed += f", and {len(states) - _MAX_NAMES_LISTED} more"
     count = "1 node" if len(nodes) == 1 else f"{len(nodes)} nodes"
     return f"{count} {UNAVAILABLE}: {listed}"

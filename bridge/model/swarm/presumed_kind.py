@@ -18,14 +18,14 @@ from __future__ import annotations
 from math import inf
 
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Service
-from bridge.model.swarm.task_history import EXITS, Slot, TaskHistory
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
+from bridge.model.swarm.task_history import EXIT_OUTCOMES, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
 
 
-def is_under_the_rule(service: Service, swarm: SwarmView) -> bool:
+def has_no_sign_of_its_kind(service: Service, swarm: SwarmView) -> bool:
     """Return whether neither the configuration nor the spec says what a service's exits mean."""
-    if service.declared is not None or service.is_job or service.serves:
+    if service.configured_kind is not None or service.is_job or service.looks_like_server:
         return False
     # One that Swarm does not restart may be a finished migration, which an update would run again.
     return not service.completed or _was_up_until_its_rollout(service, swarm)
@@ -38,7 +38,7 @@ def _was_up_until_its_rollout(service: Service, swarm: SwarmView) -> bool:
     return not any(task.failed for task in swarm.tasks_by_service.get(service.id, ()))
 
 
-def unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:
+def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:
     """Return until when a service is of unknown kind, if its tasks stay up; 0 for a server.
 
     Args:
@@ -46,24 +46,24 @@ def unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = Fals
     """
     tasks = swarm.tasks_by_service.get(service.id, ())
     has_exited = any(task.exited_with_0 for task in tasks)
-    was_unknown = _was_unknown(service, swarm)
+    was_unknown = _was_kind_unknown(service, swarm)
     if not (has_exited or was_unknown):
         return 0.0
-    if service.restart_delay >= LATELY:
+    if service.restart_delay >= RECENT_FAILURE_SECONDS:
         return inf
 
     history = TaskHistory.of(service, tasks)
-    exited_at = max((_repeated_exit(slot, service) for slot in history.slots), default=0.0)
+    exited_at = max((_last_repeated_exit_at(slot, service) for slot in history.slots), default=0.0)
     if not (was_unknown or (exited_at and _is_on_former_version(service, swarm, is_leaving))):
         return 0.0
 
     running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
     up_since = min((task.seen for task in running), default=inf)
     # An old task on its open connections says nothing about a neighbour that keeps exiting.
-    return max(up_since, exited_at) + LATELY
+    return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
 
 
-def _repeated_exit(slot: Slot, service: Service) -> float:
+def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
     """Return when a slot last had its second quick exit in a row on the present secrets.
 
     The result is 0 if it had none, or if a task has lasted for ten minutes since.
@@ -74,20 +74,20 @@ def _repeated_exit(slot: Slot, service: Service) -> float:
         successors = slot.tasks[position + 1 :]
         ended_at = successors[0].created if successors else task.seen
         life = runs.get(task.id, ended_at - task.created - service.restart_delay)
-        if life >= LATELY:
+        if life >= RECENT_FAILURE_SECONDS:
             exited_at, in_a_row = 0.0, 0
         elif task.id in runs and service.secret_ids <= task.secret_ids:
             in_a_row += 1
             if in_a_row > 1:
                 exited_at = task.seen
-        elif slot.outcomes[position] in EXITS:
+        elif slot.outcomes[position] in EXIT_OUTCOMES:
             in_a_row = 0
     return exited_at
 
 
 def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
     """Return whether exits on the present secrets show the service's habit, and not a typo."""
-    for version in filter(None, map(swarm.mirror_by_id.get, service.secret_ids)):
+    for version in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
         if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
             return False
     record = swarm.latest_record(service)
@@ -95,22 +95,22 @@ def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) 
     return is_leaving or not was_rolled_as_a_server
 
 
-def _was_unknown(service: Service, swarm: SwarmView) -> bool:
+def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
     """Return whether labels remember a doubt, since deploys and scaling erase the task history."""
     record = swarm.latest_record(service)
     if record and record.run and not record.is_closed:
         return True  # it was of unknown kind when this rollout began
-    in_spec = filter(None, map(swarm.mirror_by_id.get, service.secret_ids))
+    in_spec = filter(None, map(swarm.version_by_id.get, service.secret_ids))
     return any(owes_a_proof(service, version, swarm) for version in in_spec)
 
 
 def owes_a_proof(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a version's label names a service, or has yet to inherit that name."""
-    versions = swarm.mirrors_of(version.instance, version.secret)
+    versions = swarm.versions_of(version.instance, version.secret)
     for older in (each for each in versions if each.order <= version.order):
         if older.is_unconfirmed_by(service.name):
             return True
         own = older.records.get(service.id)
-        if older.may_be_followed or (own and own.is_closed and not own.skipped):
+        if older.is_rollout_complete or (own and own.is_closed and not own.skipped):
             break  # a doubt would have been labelled on this version by now
     return False

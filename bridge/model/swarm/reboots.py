@@ -29,7 +29,7 @@ from bridge.model.swarm.slots import slots_with
 _LOST_CODE = 255
 _LOST_CONTAINER = f"task: non-zero exit ({_LOST_CODE})"
 
-_AT_ONCE = 3.0
+_LOSS_NOTICED_WITHIN = 3.0
 """Seconds within which a node notices that its running containers are lost."""
 
 _STOPPED_WITHIN = 10.0
@@ -41,7 +41,7 @@ _REPLACED_BEFORE = 10.0
 _REPORTED_WITHIN = 30.0
 """Seconds within which a node that connects reports all its tasks."""
 
-_UP_FOR_LONG = 60.0
+_LONGER_THAN_CRASH_LOOP = 60.0
 """Seconds that no task of a crash loop lasts."""
 
 
@@ -79,10 +79,11 @@ def _was_rebooted(task: Task, successors: Mapping[str, Task], neighbours: Sequen
             return True
         ended_at = max(ended_at, successor.created)
 
-    if any(other.running and other.seen < task.seen - _AT_ONCE for other in neighbours):
+    if any(other.running and other.seen < task.seen - _LOSS_NOTICED_WITHIN for other in neighbours):
         return False
     return any(
-        _shows_reconnect(other, task, ended_at) or _fell_with(other, task) for other in neighbours
+        _shows_reconnect(other, task, ended_at) or _was_lost_together(other, task)
+        for other in neighbours
     )
 
 
@@ -94,19 +95,19 @@ def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
     if other.live or other.written < task.created:
         return False
     # Both delays span the same two clocks, so their difference does not depend on either.
-    was_rewritten = (other.written - other.seen) - (task.written - task.seen) > _AT_ONCE
+    was_rewritten = (other.written - other.seen) - (task.written - task.seen) > _LOSS_NOTICED_WITHIN
     return was_rewritten and abs(other.written - ended_at) < _REPORTED_WITHIN
 
 
-def _fell_with(other: Task, task: Task) -> bool:
+def _was_lost_together(other: Task, task: Task) -> bool:
     """Return whether a task that was long up on other secrets was lost at the same time."""
     if other.secret_ids == task.secret_ids:
         return False
     if may_be_rebooted(other):
-        tolerance = _AT_ONCE
+        tolerance = _LOSS_NOTICED_WITHIN
     elif other.state == "shutdown" and other.exit_code == _LOST_CODE:
         tolerance = _STOPPED_WITHIN  # an update was stopping it, so it has no error
     else:
         return False
     lifetime = min(other.seen, other.written) - other.created
-    return abs(other.seen - task.seen) <= tolerance and lifetime >= _UP_FOR_LONG
+    return abs(other.seen - task.seen) <= tolerance and lifetime >= _LONGER_THAN_CRASH_LOOP

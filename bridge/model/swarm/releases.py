@@ -13,7 +13,7 @@ from math import inf
 from operator import attrgetter
 
 from bridge.model.swarm.service import PAUSED, Service, Task
-from bridge.model.swarm.task_history import FAILURES, Slot, TaskHistory, TaskOutcome
+from bridge.model.swarm.task_history import FAILURE_OUTCOMES, Slot, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 
 _BEYOND_MONITOR = 5.0
@@ -43,9 +43,9 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
     """Return a service's failed release; None if it works, or no former task is left to lose."""
     history = swarm.history_of(service)
     newest = _newest_task(history)
-    if newest is None or service.exits:
+    if newest is None or service.runs_to_completion:
         return None
-    own_ids = _ids_of_update(newest, history, swarm.mirror_by_id)
+    own_ids = _task_ids_of_same_update(newest, history, swarm.version_by_id)
     former = tuple(t for t in history.tasks if t.running and not t.lost and t.id not in own_ids)
     if not former:
         return None
@@ -53,7 +53,7 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
     recovered_at = now
     has_failures = False
     for latest, outcomes in _slots_reached(history, own_ids):
-        has_failed = bool(outcomes) and outcomes[-1] in FAILURES
+        has_failed = bool(outcomes) and outcomes[-1] in FAILURE_OUTCOMES
         # With a short task history, or with exit code 0, only the pause shows a failure.
         if has_failed or service.update in PAUSED:
             has_failures |= has_failed
@@ -64,7 +64,7 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
         former=former,
         has_failures=has_failures,
         recovered_at=recovered_at,
-        is_restart=all(_is_same_release(task, newest, swarm.mirror_by_id) for task in former),
+        is_restart=all(_is_same_release(task, newest, swarm.version_by_id) for task in former),
     )
 
 
@@ -73,11 +73,13 @@ def _newest_task(history: TaskHistory) -> Task | None:
     tasks = history.tasks
     if history.service.update not in PAUSED:
         # The rollback of a `start-first` update creates no task, and only stops the release's.
-        tasks = (task for task in tasks if not task.ending)
+        tasks = (task for task in tasks if not task.should_stop)
     return max(tasks, key=attrgetter("created"), default=None)
 
 
-def _ids_of_update(newest: Task, history: TaskHistory, version_ids: Container[str]) -> set[str]:
+def _task_ids_of_same_update(
+    newest: Task, history: TaskHistory, version_ids: Container[str]
+) -> set[str]:
     """Return the tasks that neither a release nor ``--force`` separates from the newest one."""
     alike = (task for task in history.tasks if _is_same_release(task, newest, version_ids))
     return {task.id for task in alike if task.force_counter == newest.force_counter}
@@ -96,7 +98,7 @@ def _slots_reached(
 ) -> Iterator[tuple[Task, list[TaskOutcome]]]:
     """Yield a release's latest task in each of its slots, with its outcomes there."""
     for slot in history.slots:
-        tasks, outcomes = _part_of(slot, task_ids)
+        tasks, outcomes = _tasks_and_outcomes(slot, task_ids)
         if not tasks:
             continue
         latest = tasks[-1]
@@ -107,7 +109,9 @@ def _slots_reached(
         yield latest, outcomes
 
 
-def _part_of(slot: Slot, task_ids: Container[str]) -> tuple[list[Task], list[TaskOutcome]]:
+def _tasks_and_outcomes(
+    slot: Slot, task_ids: Container[str]
+) -> tuple[list[Task], list[TaskOutcome]]:
     """Return some tasks of a slot, and the outcomes of those that ended by themselves."""
     tasks = []
     outcomes = []
@@ -123,6 +127,6 @@ def _stayed_up_at(task: Task, outcomes: list[TaskOutcome], history: TaskHistory)
     if not task.running:
         return inf
     seconds = history.service.monitor + _BEYOND_MONITOR
-    if sum(outcome in FAILURES for outcome in outcomes) > 1:
+    if sum(outcome in FAILURE_OUTCOMES for outcome in outcomes) > 1:
         seconds = max(seconds, history.steady_after)
     return task.seen + seconds

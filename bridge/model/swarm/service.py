@@ -15,8 +15,8 @@ from posixpath import join, normpath
 from typing import Any
 
 from bridge.model.configuration.desired import ServiceKind
-from bridge.model.stored.marks import OF
-from bridge.model.versions.names import names_by_hand
+from bridge.model.stored.marks import VERSION_ID_KEY
+from bridge.model.versions.names import hand_made_base_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -70,44 +70,44 @@ class Reference:
 
     def recorded(self) -> dict[str, Any]:
         """Return the reference in the form that a rollout record stores."""
-        return self.write() | ({OF: self.secret_id} if self.docker_id else {})
+        return self.write() | ({VERSION_ID_KEY: self.secret_id} if self.docker_id else {})
 
 
-STACK = "com.docker.stack.namespace"
+STACK_LABEL = "com.docker.stack.namespace"
 """The label in which `docker stack deploy` records a service's stack."""
 
-CRONJOB = "swarm.cronjob.enable"
+CRONJOB_LABEL = "swarm.cronjob.enable"
 """Label of a service that swarm-cronjob starts. That sets the replicas for each run."""
 
-GUARD = "vault-bridge-guard"
+GUARD_LABEL = "vault-bridge-guard"
 """Label of a service that runs the guard. No guard updates such a service."""
 
-SECRETS = "/run/secrets"
+SECRETS_DIRECTORY = "/run/secrets"
 """Folder in the container for files whose target is relative."""
 
 
 @lru_cache(maxsize=16_384)
-def place_of(target: str) -> str:
+def mount_path_of(target: str) -> str:
     """Return the absolute path at which the engine mounts a file in the container."""
-    return normpath("/" + join(SECRETS, target).lstrip("/"))
+    return normpath("/" + join(SECRETS_DIRECTORY, target).lstrip("/"))
 
 
 @lru_cache(maxsize=16_384)
 def short_target(target: str) -> str:
     """Return a target in its short form: ``/run/secrets/x``, ``./x`` and ``x`` are one file."""
-    return place_of(target).removeprefix(f"{SECRETS}/")
+    return mount_path_of(target).removeprefix(f"{SECRETS_DIRECTORY}/")
 
 
-def is_in_the_way(target: str, other: str) -> bool:
+def targets_conflict(target: str, other: str) -> bool:
     """Return whether two targets conflict: they are one path, or one lies below the other."""
-    a, b = place_of(target), place_of(other)
+    a, b = mount_path_of(target), mount_path_of(other)
     return a == b or a.startswith(f"{b}/") or b.startswith(f"{a}/")
 
 
-class Kind(StrEnum):
+class ServiceMode(StrEnum):
     """The mode of a Swarm service: how many tasks the orchestrator runs, and for how long.
 
-    Unrelated to ``sources.kind.Kind``, a kind of source, and to the ``Kind`` of a metric.
+    Unrelated to ``sources.kind.Kind``, a kind of source, and to the ``ServiceMode`` of a metric.
     """
 
     REPLICATED = "replicated"
@@ -126,16 +126,16 @@ class UpdateState(StrEnum):
     ROLLBACK_COMPLETED = "rollback_completed"
 
 
-MOVING = frozenset((UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED))
+UPDATE_IN_PROGRESS = frozenset((UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED))
 """The states of an update that is still in progress."""
 
 PAUSED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
 """The states of an update that failed and that the engine has stopped."""
 
-UNFINISHED = MOVING | PAUSED
+UNFINISHED = UPDATE_IN_PROGRESS | PAUSED
 
 
-class Presumed(StrEnum):
+class PresumedKind(StrEnum):
     """The results of the rule in ``presumed_kind.py``."""
 
     SERVER = "server"
@@ -164,13 +164,14 @@ class Service:
         stops_first: Whether an update stops each task before it starts the next.
         template: Fingerprint of the TaskTemplate, see ``fingerprint``.
         frame: The template hash: a fingerprint of the TaskTemplate without its secrets, see
-            ``unforced_frame_of``.
-        forced_frame: That hash with the counter of ``--force``, as releases up to 0.6.0 store it.
+            ``template_hash_ignoring_force``.
+        forced_template_hash: That hash with the counter of ``--force``, as releases up to 0.6.0
+            store it.
         woken: The value of its ``WOKEN`` label; empty if its updater was never woken.
         written: When the swarm leader last wrote the service, by the leader's clock; 0 if unknown.
         torn: Whether the read is inconsistent: the service changed while the swarm was read, so its
             tasks prove nothing.
-        setup: Fingerprint of its mode, ports and update settings, see ``setup_of``.
+        setup: Fingerprint of its mode, ports and update settings, see ``service_settings_hash``.
         stack: The name of the stack that deployed it; empty if none did.
         asks: The values of the labels by which it requests secrets, by secret name.
         may_complete: Whether it may be a job: Swarm restarts its tasks only ``on-failure``, and
@@ -179,21 +180,22 @@ class Service:
             of a server that the engine has stopped.
         restart_delay: Seconds before a task that exited is replaced (``RestartPolicy.Delay``).
         always_restarts: Whether its tasks are replaced after exit code 0 too (condition ``any``).
-        serves: Whether a health check or a published port marks it as a server.
+        looks_like_server: Whether a health check or a published port marks it as a server.
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
         start_period: The seconds that it needs in addition for a task that never was.
         probe_interval: The seconds before that check's first probe, and between two.
-        presumed: Its kind by the rule of ``guess_workers: false``; None where that does not apply.
+        presumed_kind: Its kind by the rule of ``guess_workers: false``; None where that does not
+            apply.
         parallelism: How many tasks an update replaces at once; 0 for all.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
-        forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
-        forced_last: Whether its latest write was such an update.
-        scheduled: Whether swarm-cronjob starts it.
+        was_ever_forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
+        last_write_forced: Whether its latest write was such an update.
+        started_by_cronjob: Whether swarm-cronjob starts it.
         created: When it was created, by the swarm leader's clock; 0 if unknown.
-        scaled: Whether its latest write changed its count.
-        declared: Its configured ``kind``.
+        last_write_scaled: Whether its latest write changed its count.
+        configured_kind: Its configured ``kind``.
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
         seems_vault: Whether it looks like a Vault or OpenBao server.
         constraints: Its placement constraints; None if a guard may be hiding some.
@@ -203,7 +205,7 @@ class Service:
     id: str
     name: str
     index: int
-    kind: Kind
+    kind: ServiceMode
     references: tuple[Reference, ...]
     previous: frozenset[str] | None
     desired_tasks: int
@@ -226,30 +228,30 @@ class Service:
     completed: bool = False
     restart_delay: float = 5.0
     always_restarts: bool = False
-    serves: bool = False
+    looks_like_server: bool = False
     replicated_job: bool = False
     created: float = 0.0
-    scaled: bool = False
-    declared: ServiceKind | None = None
+    last_write_scaled: bool = False
+    configured_kind: ServiceKind | None = None
     scales_to_zero: bool = False
     completions: int = 0
-    forced: bool = False
-    forced_last: bool = False
-    scheduled: bool = False
+    was_ever_forced: bool = False
+    last_write_forced: bool = False
+    started_by_cronjob: bool = False
     seems_vault: bool = False
     stops_first: bool = False
     constraints: tuple[str, ...] | None = ()
     unhealthy_after: float = 0.0
-    forced_frame: str = ""
+    forced_template_hash: str = ""
     start_period: float = 0.0
     probe_interval: float = 0.0
     parallelism: int = 1
-    presumed: Presumed | None = None
+    presumed_kind: PresumedKind | None = None
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
 
-    def has_frame(self, stored: str) -> bool:
+    def matches_template_hash(self, stored: str) -> bool:
         """Return whether there was no release since a label has stored a template hash."""
-        return stored in ("", self.frame, self.forced_frame)
+        return stored in ("", self.frame, self.forced_template_hash)
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:
@@ -273,18 +275,20 @@ class Service:
             return tuple(ref for ref in self.references if ref.secret_id in held)
         return next((self._references_by_id[secret_id] for secret_id in held), ())
 
-    def named_as_by_hand(self, name: str) -> tuple[Reference, ...]:
+    def references_named_like(self, name: str) -> tuple[Reference, ...]:
         """Return the references to Docker secrets called ``name`` or ``name_vN``."""
-        return self._references_by_hand.get(name, ())
+        return self._references_by_base_name.get(name, ())
+
+    named_as_by_hand = references_named_like  # released name
 
     @cached_property
-    def _references_by_hand(self) -> Mapping[str, tuple[Reference, ...]]:
+    def _references_by_base_name(self) -> Mapping[str, tuple[Reference, ...]]:
         grouped: dict[str, tuple[Reference, ...]] = {}
         for reference in self.references:
             # Most secrets have one reference, so their id and names can share one tuple.
             by_id = self._references_by_id[reference.secret_id]
             alone = by_id if len(by_id) == 1 else (reference,)
-            for name in names_by_hand(reference.secret_name):
+            for name in hand_made_base_names(reference.secret_name):
                 grouped[name] = grouped.get(name, ()) + alone
         return grouped
 
@@ -296,7 +300,7 @@ class Service:
         return grouped
 
     @property
-    def returns_to(self) -> frozenset[str]:
+    def rollback_secret_ids(self) -> frozenset[str]:
         """Ids of the secrets that a rollback of the unfinished update would restore.
 
         Swarm may roll back by itself, or an operator may if the update is paused. A finished update
@@ -306,23 +310,33 @@ class Service:
         unfinished = self.update in {UpdateState.UPDATING, UpdateState.PAUSED}
         return (self.previous or frozenset()) if unfinished else frozenset()
 
+    returns_to = rollback_secret_ids  # released name
+
     @property
     def is_job(self) -> bool:
         """Whether it is known to be a job, by its spec or its ``kind``, whatever its tasks do."""
-        return self.kind == Kind.JOB or self.runs_once or self.declared == ServiceKind.JOB
+        return (
+            self.kind == ServiceMode.JOB
+            or self.runs_once
+            or self.configured_kind == ServiceKind.JOB
+        )
 
     @property
     def is_server(self) -> bool:
         """Whether each exit is a failure, by its ``kind`` or by ``guess_workers: false``."""
-        return self.declared == ServiceKind.SERVER or self.presumed == Presumed.SERVER
+        return (
+            self.configured_kind == ServiceKind.SERVER or self.presumed_kind == PresumedKind.SERVER
+        )
 
     @property
-    def exits(self) -> bool:
+    def runs_to_completion(self) -> bool:
         """Whether its tasks stay finished: it is a job, or looks like one.
 
         That may hold an update. Only ``is_job`` may scale it, or let its tasks prove a version.
         """
         return self.is_job or self.completed
+
+    exits = runs_to_completion  # released name
 
     @property
     def may_be_a_server(self) -> bool:
@@ -330,14 +344,18 @@ class Service:
 
         The engine stops an unhealthy task, and one that then exits with 0 looks finished.
         """
-        return self.serves and self.kind != Kind.JOB and self.declared != ServiceKind.JOB
+        return (
+            self.looks_like_server
+            and self.kind != ServiceMode.JOB
+            and self.configured_kind != ServiceKind.JOB
+        )
 
     @property
-    def starts_from_zero(self) -> bool:
+    def is_scaled_up_for_each_run(self) -> bool:
         """Whether whatever starts this job also sets its count, which ``--force`` does not."""
-        if self.scheduled and self.kind == Kind.REPLICATED:
+        if self.started_by_cronjob and self.kind == ServiceMode.REPLICATED:
             return True
-        return bool(self.stack) and not self.forced
+        return bool(self.stack) and not self.was_ever_forced
 
     @property
     def count(self) -> int:
@@ -345,19 +363,21 @@ class Service:
         return self.completions or self.desired_tasks
 
     @property
-    def has_count(self) -> bool:
+    def is_scalable(self) -> bool:
         """Whether it can be scaled, unlike a global service or job."""
-        return self.kind == Kind.REPLICATED or self.replicated_job
+        return self.kind == ServiceMode.REPLICATED or self.replicated_job
 
     @property
-    def reruns(self) -> bool:
+    def update_would_rerun(self) -> bool:
         """Whether an update would run such tasks again. It starts none at a count of 0."""
-        return self.exits and (self.desired_tasks > 0 or not self.has_count)
+        return self.runs_to_completion and (self.desired_tasks > 0 or not self.is_scalable)
+
+    reruns = update_would_rerun  # released name
 
     @property
-    def stays_held(self) -> bool:
+    def is_job_never_updated(self) -> bool:
         """Whether it is a job that the bridge will not update, even once it has finished."""
-        return self.reruns and not self.scales_to_zero
+        return self.update_would_rerun and not self.scales_to_zero
 
 
 LIVE_STATES = frozenset(
@@ -368,7 +388,7 @@ LIVE_STATES = frozenset(
 START_FAILED = "starting container failed"
 """The prefix of the engine's error when a task's process could not be started."""
 
-LATELY = 600.0
+RECENT_FAILURE_SECONDS = 600.0
 """Seconds for which a task's failure counts. A service that runs this long has recovered."""
 
 _EVICTED = (
@@ -391,7 +411,8 @@ class Task:
         error: The engine's error: why the task stopped or does not start.
         node: The id of its node; empty until it is scheduled.
         lost: Whether that node is down or removed.
-        seen: When it reached its state, seconds since the epoch: see ``with_ends_dated``.
+        seen: When it reached its state, seconds since the epoch: see
+            ``with_finish_times_corrected``.
         written: When the swarm leader last wrote its actual or desired state, by the leader's
             clock; 0 if unknown.
         container: Id of its container; empty before there is one.
@@ -400,7 +421,7 @@ class Task:
         rebooted: Whether it ended because its machine lost power or crashed.
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
-        release: Fingerprint of its copy of the Spec, see ``unforced_release_of``.
+        release: Fingerprint of its copy of the Spec, see ``release_hash_ignoring_force``.
         force_counter: That Spec's count of ``--force``. Guards up to 0.6.0 hide it in ``release``.
     """
 
@@ -424,9 +445,11 @@ class Task:
     force_counter: int = 0
 
     @property
-    def place(self) -> tuple[int, str]:
+    def slot_key(self) -> tuple[int, str]:
         """The position that a replacement inherits: the slot, or the node for a global service."""
         return self.slot, "" if self.slot else self.node
+
+    place = slot_key  # released name
 
     def has_spec_of(self, other: Task) -> bool:
         """Return whether two tasks have the same secrets, release and count of ``--force``."""
@@ -444,17 +467,21 @@ class Task:
         return self.state in LIVE_STATES or self.desired_state == "running"
 
     @property
-    def ending(self) -> bool:
+    def should_stop(self) -> bool:
         """Whether the orchestrator wants the task stopped."""
         return self.desired_state in {"shutdown", "remove"}
 
-    @property
-    def ghost(self) -> bool:
-        """Whether the task should stop, but its node is lost and will never report that."""
-        return self.ending and self.lost
+    ending = should_stop  # released name
 
     @property
-    def taken_away(self) -> bool:
+    def is_stranded_on_lost_node(self) -> bool:
+        """Whether the task should stop, but its node is lost and will never report that."""
+        return self.should_stop and self.lost
+
+    ghost = is_stranded_on_lost_node  # released name
+
+    @property
+    def was_stopped_externally(self) -> bool:
         """Whether the task was stopped from outside, regardless of its process.
 
         - ``shutdown``: it was told to stop, for example because its node is drained.
@@ -471,10 +498,12 @@ class Task:
             or (self.state == "failed" and self.error.startswith(_CONTAINER_GONE))
         )
 
+    taken_away = was_stopped_externally  # released name
+
     @property
     def failed(self) -> bool:
         """Whether the task stopped with an error of its own."""
-        return self.state in {"failed", "rejected"} and not self.taken_away
+        return self.state in {"failed", "rejected"} and not self.was_stopped_externally
 
     @property
     def exited_with_0(self) -> bool:
@@ -492,26 +521,28 @@ class Task:
     @property
     def unplaced(self) -> bool:
         """Whether no node accepts the task. ``error`` has the engine's reason."""
-        return self.state in {"new", "pending"} and bool(self.error) and not self.ending
+        return self.state in {"new", "pending"} and bool(self.error) and not self.should_stop
 
     @property
     def unstarted(self) -> bool:
         """Whether the task's process has yet to start."""
         early_states = {"new", "pending", "assigned", "accepted", "preparing", "ready"}
-        return self.state in early_states and not self.ending
+        return self.state in early_states and not self.should_stop
 
     @property
     def prepared(self) -> bool:
         """Whether the task has a container, and is meant to run in it."""
-        return self.state in {"ready", "starting", "running"} and not self.ending
+        return self.state in {"ready", "starting", "running"} and not self.should_stop
 
     @property
-    def coming(self) -> bool:
+    def is_starting(self) -> bool:
         """Whether the task is starting up, with no reported obstacle."""
-        return self.live and self.state != "running" and not (self.ending or self.unplaced)
+        return self.live and self.state != "running" and not (self.should_stop or self.unplaced)
+
+    coming = is_starting  # released name
 
     @property
-    def refused(self) -> bool:
+    def failed_to_start(self) -> bool:
         """Whether the task failed before its process started.
 
         - ``rejected``: the node could not prepare it, for lack of an image, network or secret.
@@ -521,12 +552,22 @@ class Task:
         """
         return self.failed and (self.state == "rejected" or self.error.startswith(START_FAILED))
 
+    refused = failed_to_start  # released name
+
     @property
-    def ended_by_itself(self) -> bool:
+    def exited_by_itself(self) -> bool:
         """Whether the task's process started and then exited without being stopped."""
-        return self.exited_with_0 or (self.failed and not self.refused)
+        return self.exited_with_0 or (self.failed and not self.failed_to_start)
+
+    ended_by_itself = exited_by_itself  # released name
 
     @property
     def running(self) -> bool:
         """Whether the task is running and should keep running."""
         return self.state == "running" and self.desired_state == "running"
+
+
+# Former names, which are released.
+place_of = mount_path_of
+is_in_the_way = targets_conflict
+Kind = ServiceMode

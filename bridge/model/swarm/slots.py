@@ -15,9 +15,9 @@ def slots_with(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]
     """
     slots: dict[tuple[str, tuple[int, str]], list[Task]] = {}
     for task in wanted:
-        slots[task.service_id, task.place] = []
+        slots[task.service_id, task.slot_key] = []
     for task in tasks:
-        slot = slots.get((task.service_id, task.place))
+        slot = slots.get((task.service_id, task.slot_key))
         if slot is not None:
             slot.append(task)
     return [sorted(slot, key=attrgetter("created")) for slot in slots.values()]

@@ -12,10 +12,10 @@ from typing import Any
 
 from bridge.model.configuration.desired import FileFields
 from bridge.model.stored.docker_secret import StoredFile
-from bridge.model.stored.marks import OF
+from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.swarm.service import short_target
 
-Raw = Mapping[str, Any]
+RawReference = Mapping[str, Any]
 """A reference in the Engine API's form: ``SecretID``, ``SecretName`` and ``File``."""
 
 
@@ -65,19 +65,23 @@ class Swap:
     drops: frozenset[str] = frozenset()
 
     @property
-    def to_names(self) -> str:
+    def new_docker_names(self) -> str:
         """The names of the Docker secrets that the service gets."""
         return ", ".join(dict.fromkeys(file.name for file in self.files.values())) or self.to_name
 
-    def at(self, target: str) -> dict[str, str]:
+    to_names = new_docker_names  # released name
+
+    def secret_at_target(self, target: str) -> dict[str, str]:
         """Return the ``SecretID`` and ``SecretName`` for the reference at a target."""
         to_id, to_name = self.files.get(target, (self.to_id, self.to_name))
         return {"SecretID": to_id, "SecretName": to_name}
 
+    at = secret_at_target  # released name
+
     @property
     def summary(self) -> str:
         """One line that describes the move."""
-        to = self.to_names
+        to = self.new_docker_names
         text = f"{self.from_name} -> {to}" if self.from_name else f"add {to}"
         if not to:
             text = f"take {self.from_name} away"
@@ -86,13 +90,13 @@ class Swap:
         return f"{text} ({', '.join(self.changes)})" if self.changes else text
 
 
-def swapped(spec: Mapping[str, Any], swaps: Iterable[Swap]) -> dict[str, Any]:
+def spec_with_swaps(spec: Mapping[str, Any], swaps: Iterable[Swap]) -> dict[str, Any]:
     """Return a copy of the Spec with the swaps applied and everything else unchanged."""
     template = dict(spec["TaskTemplate"])
     container = dict(template["ContainerSpec"])
-    references: Iterable[Raw] = container.get("Secrets") or ()
+    references: Iterable[RawReference] = container.get("Secrets") or ()
     for swap in swaps:
-        references = moved(references, swap)
+        references = references_after_swap(references, swap)
     container["Secrets"] = list(references)
     template["ContainerSpec"] = container
     return {**spec, "TaskTemplate": template}
@@ -108,7 +112,7 @@ def scaled_to_zero(spec: Mapping[str, Any]) -> dict[str, Any]:
     return {**spec, "Mode": {"Replicated": {**mode["Replicated"], "Replicas": 0}}}
 
 
-def moved(references: Iterable[Raw], swap: Swap) -> list[Raw]:
+def references_after_swap(references: Iterable[RawReference], swap: Swap) -> list[RawReference]:
     """Return a service's references after a swap.
 
     Each replaced reference keeps its file and its position, since a change of order restarts tasks.
@@ -117,10 +121,12 @@ def moved(references: Iterable[Raw], swap: Swap) -> list[Raw]:
     """
     references = list(references)
     if swap.restore is not None:
-        before = tuple({key: ref[key] for key in ref if key != OF} for ref in swap.restore)
+        before = tuple(
+            {key: ref[key] for key in ref if key != VERSION_ID_KEY} for ref in swap.restore
+        )
         return _restored(references, swap.replaces, before)
-    added: list[Raw] = [_new_reference(file, swap) for file in swap.adds]
-    result: list[Raw] = []
+    added: list[RawReference] = [_new_reference(file, swap) for file in swap.adds]
+    result: list[RawReference] = []
     for ref in references:
         if ref["SecretID"] in swap.replaces:
             result += added if _target(ref) in swap.drops else [*added, _moved_reference(ref, swap)]
@@ -131,15 +137,15 @@ def moved(references: Iterable[Raw], swap: Swap) -> list[Raw]:
 
 
 def _restored(
-    references: list[Raw], replaces: frozenset[str], before: tuple[Raw, ...]
-) -> list[Raw]:
+    references: list[RawReference], replaces: frozenset[str], before: tuple[RawReference, ...]
+) -> list[RawReference]:
     """Return the references with the baseline restored, each at its successor's position.
 
     The engine keeps healthy tasks that still run the former spec only if the order is the same too.
     """
     replaced = [ref for ref in references if ref["SecretID"] in replaces]
     remaining = list(before)
-    result: list[Raw] = []
+    result: list[RawReference] = []
     for ref in references:
         if ref not in replaced:
             result.append(ref)
@@ -153,20 +159,20 @@ def _restored(
     return result + remaining
 
 
-def _target(ref: Raw) -> str:
+def _target(ref: RawReference) -> str:
     return short_target(ref["File"]["Name"])
 
 
-def _moved_reference(ref: Raw, swap: Swap) -> Raw:
+def _moved_reference(ref: RawReference, swap: Swap) -> RawReference:
     target = _target(ref)
-    file: Raw = ref["File"]
+    file: RawReference = ref["File"]
     for edit in swap.edits:
         if edit.at == target:
             file = edited_file(file, edit.file)
-    return {**ref, **swap.at(target), "File": file}
+    return {**ref, **swap.secret_at_target(target), "File": file}
 
 
-def edited_file(file: Raw, wanted: FileFields) -> dict[str, Any]:
+def edited_file(file: RawReference, wanted: FileFields) -> dict[str, Any]:
     """Return a reference's ``File`` with the fields that are configured."""
     edited = dict(file)
     # Keep another spelling of the same target, since even a no-op rename restarts tasks.
@@ -186,11 +192,16 @@ def new_file(wanted: FileFields, default_target: str) -> dict[str, Any]:
     return edited_file({"Name": default_target, "UID": "0", "GID": "0", "Mode": 0o444}, wanted)
 
 
-def _new_reference(wanted: FileFields, swap: Swap) -> Raw:
+def _new_reference(wanted: FileFields, swap: Swap) -> RawReference:
     file = new_file(wanted, swap.secret)
-    return {"File": file, **swap.at(file["Name"])}
+    return {"File": file, **swap.secret_at_target(file["Name"])}
 
 
-def parallelism_of(update_config: Raw) -> int:
+def parallelism_of(update_config: RawReference) -> int:
     """Return how many tasks an update replaces at once; 0 for all, as the engine omits that."""
     return int(update_config.get("Parallelism") or 0) if update_config else 1
+
+
+# Former names, which are released.
+swapped = spec_with_swaps
+moved = references_after_swap

@@ -11,13 +11,13 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import STACK_LABEL
 
 DEPLOY_ERROR = '"only updates to Labels are allowed"'
 """The engine's answer to a deploy whose ``file:`` differs from the Docker secret of that name."""
 
 
-def external_edit(docker_name: str) -> str:
+def make_external_advice(docker_name: str) -> str:
     """Return the edit after which a stack's file refers to a Docker secret without writing it."""
     return f"replace its `file:` with `external: true` and `name: {docker_name}`"
 
@@ -27,21 +27,23 @@ def file_warning(docker_secret: DockerSecret) -> str | None:
 
     The swarm does not keep a stack's file, so the edit may have been made already.
     """
-    stack = docker_secret.labels.get(STACK)
+    stack = docker_secret.labels.get(STACK_LABEL)
     if not stack:
         return None
     return (
         f"the stack {stack} once wrote {docker_secret.name} from a `file:`. If its file still says"
         " so, each deploy undoes an adoption, and after a rotation fails with"
-        f" {DEPLOY_ERROR}: {external_edit(docker_secret.name)}"
+        f" {DEPLOY_ERROR}: {make_external_advice(docker_secret.name)}"
     )
 
 
 def adoption_steps(docker_secret: DockerSecret) -> Steps:
     """Return the steps that adopt a Docker secret, with any edit that its stack needs first."""
     adopt = Step("let the bridge take it over", Command("adopt"), then=True)
-    stack = docker_secret.labels.get(STACK)
+    stack = docker_secret.labels.get(STACK_LABEL)
     if not stack:
         return (adopt,)
     when = "it still has one: each deploy would undo the adoption"
-    return Step(f"edit the stack {stack}: {external_edit(docker_secret.name)}", when=when), adopt
+    return Step(
+        f"edit the stack {stack}: {make_external_advice(docker_secret.name)}", when=when
+    ), adopt

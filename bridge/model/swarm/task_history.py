@@ -21,15 +21,15 @@ from operator import attrgetter
 
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.service import LATELY, MOVING, Service, Task
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
 
-RECOVERED = 60.0
+RECOVERY_PERIOD = 60.0
 """Seconds without a further failure after which a crash loop is over."""
 
 _CREATED_WITHIN = 5.0
 """Seconds after a change of a service within which the orchestrator creates its tasks."""
 
-_JUST_STARTED = 3.0
+_JUST_STARTED_SECONDS = 3.0
 """Seconds of a start that may be lost, since a short restart delay leaves no other moment."""
 
 
@@ -45,23 +45,23 @@ class TaskOutcome(StrEnum):
     UNKNOWN = "unknown"
 
 
-FAILED_RUNS = frozenset((TaskOutcome.CRASHED, TaskOutcome.KEEPS_EXITING))
+FAILED_RUN_OUTCOMES = frozenset((TaskOutcome.CRASHED, TaskOutcome.KEEPS_EXITING))
 """The outcomes of a process that started, and did not stay up as expected."""
 
-FAILURES = FAILED_RUNS | {TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN}
+FAILURE_OUTCOMES = FAILED_RUN_OUTCOMES | {TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN}
 """The outcomes that leave a doubt about the service."""
 
-CRASHES = frozenset((TaskOutcome.CRASHED,))
+CRASH_OUTCOMES = frozenset((TaskOutcome.CRASHED,))
 """The outcomes that are evidence against a version."""
 
-EXITS = FAILED_RUNS | {TaskOutcome.COMPLETED}
+EXIT_OUTCOMES = FAILED_RUN_OUTCOMES | {TaskOutcome.COMPLETED}
 """The outcomes of a process that started, and exited without being stopped."""
 
-_SHORT_HISTORIES = ((None,), (TaskOutcome.CRASHED, None))
+_TRUNCATED_CRASH_HISTORIES = ((None,), (TaskOutcome.CRASHED, None))
 """All that a task history of 0 or 1, and one of 2, shows of a crash loop."""
 
 
-class Expected(Enum):
+class ExitExpectation(Enum):
     """The knowledge of a service's kind, which gives exit code 0 its meaning.
 
     The engine stops an unhealthy task with SIGTERM. If that exits with 0, Swarm shows no error.
@@ -73,59 +73,59 @@ class Expected(Enum):
     SERVER_BY_GUESS = auto()  # its tasks merely stayed up before its latest rollout
 
     @classmethod
-    def of(cls, service: Service, record: RollRecord | None) -> Expected:
+    def of(cls, service: Service, record: RollRecord | None) -> ExitExpectation:
         """Return what is expected of a service, given the record of its latest rollout."""
-        if service.exits or service.declared == ServiceKind.WORKER:
+        if service.runs_to_completion or service.configured_kind == ServiceKind.WORKER:
             return cls.EXITS
         if service.is_server:
             return cls.SERVER_BY_KIND
-        if service.presumed or (record and record.run):
+        if service.presumed_kind or (record and record.run):
             return cls.EXITS
-        if record and not record.done and 2 * service.unhealthy_after > LATELY:
+        if record and not record.done and 2 * service.unhealthy_after > RECENT_FAILURE_SECONDS:
             return cls.SERVER_BY_KIND  # its check is so slow that even a long run may be a stop
-        if service.serves:
+        if service.looks_like_server:
             return cls.SERVER_BY_SPEC
         return cls.SERVER_BY_GUESS if record and record.uptime else cls.EXITS
 
     def outcome_of_exit(self, task: Task) -> TaskOutcome:
         """Return the outcome of a task that exited with 0."""
-        if self in (Expected.EXITS, Expected.SERVER_BY_GUESS):
+        if self in (ExitExpectation.EXITS, ExitExpectation.SERVER_BY_GUESS):
             return TaskOutcome.COMPLETED
-        ran_for_long = task.created and task.seen - task.created >= LATELY
-        if self == Expected.SERVER_BY_SPEC and ran_for_long:
+        ran_for_long = task.created and task.seen - task.created >= RECENT_FAILURE_SECONDS
+        if self == ExitExpectation.SERVER_BY_SPEC and ran_for_long:
             # A worker with a health check may exit too rarely for any rollout to have seen it.
             return TaskOutcome.COMPLETED
         return TaskOutcome.UNKNOWN if task.lost else TaskOutcome.CRASHED
 
 
-def outcome_of(task: Task, expected: Expected = Expected.EXITS) -> TaskOutcome | None:
+def outcome_of(task: Task, expected: ExitExpectation = ExitExpectation.EXITS) -> TaskOutcome | None:
     """Return how a task ended; None if it has not. Only a ``Slot`` can find ``KEEPS_EXITING``."""
     if task.live:
-        return TaskOutcome.LOST if task.ghost else None
+        return TaskOutcome.LOST if task.is_stranded_on_lost_node else None
     if task.exited_with_0:
         return expected.outcome_of_exit(task)
     if task.state in {"shutdown", "remove"}:
         return TaskOutcome.REPLACED
-    if task.taken_away:
+    if task.was_stopped_externally:
         return TaskOutcome.LOST
     if task.lost or not task.failed:
         return TaskOutcome.UNKNOWN  # a machine that is dying may make its tasks fail first
-    return TaskOutcome.NOT_STARTED if task.refused else TaskOutcome.CRASHED
+    return TaskOutcome.NOT_STARTED if task.failed_to_start else TaskOutcome.CRASHED
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
+class CleanRun:
     """A task that exited with 0.
 
     Attributes:
         seconds: For how long it ran, including the start of its container.
-        doubt: Seconds by which the run may have been longer: the restart delay, if it is not known
-            whether the task has waited for that.
+        uncertainty: Seconds by which the run may have been longer: the restart delay, if it is not
+            known whether the task has waited for that.
     """
 
     task: Task
     seconds: float
-    doubt: float = 0.0
+    uncertainty: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,18 +141,18 @@ class Slot:
     outcomes: tuple[TaskOutcome | None, ...]
 
     @classmethod
-    def of(cls, tasks: Iterable[Task], expected: Expected = Expected.EXITS) -> Slot:
+    def of(cls, tasks: Iterable[Task], expected: ExitExpectation = ExitExpectation.EXITS) -> Slot:
         """Return the slot of some tasks, in any order."""
         ordered = tuple(sorted(tasks, key=attrgetter("created")))
         outcomes = [outcome_of(task, expected) for task in ordered]
-        if expected == Expected.SERVER_BY_GUESS:
+        if expected == ExitExpectation.SERVER_BY_GUESS:
             exits = [i for i, task in enumerate(ordered) if task.exited_with_0]
             for first, second in pairwise(exits):
-                if ordered[second].seen - ordered[first].seen < LATELY:
+                if ordered[second].seen - ordered[first].seen < RECENT_FAILURE_SECONDS:
                     outcomes[first] = outcomes[second] = TaskOutcome.KEEPS_EXITING
         return cls(ordered, tuple(outcomes))
 
-    def ended(
+    def tasks_with_outcome(
         self,
         outcomes: Collection[TaskOutcome],
         *,
@@ -173,9 +173,9 @@ class Slot:
                 matching.append(task)
         return sorted(matching, key=attrgetter("seen"))
 
-    def has_failed_last(self, steady_after: float) -> bool:
+    def has_unrecovered_failure(self, steady_after: float) -> bool:
         """Return whether a task has failed, and none may have stayed up or ended well since."""
-        failures = self.ended(FAILED_RUNS)
+        failures = self.tasks_with_outcome(FAILED_RUN_OUTCOMES)
         if not failures:
             return False
         for task, outcome in zip(self.tasks, self.outcomes, strict=True):
@@ -191,7 +191,7 @@ class Slot:
         """Return when the latest task that lacks any of some secrets was created; 0 without one."""
         return max((t.created for t in self.tasks if not secret_ids <= t.secret_ids), default=0.0)
 
-    def without_outlived_updates(self) -> Slot:
+    def without_reverted_updates(self) -> Slot:
         """Return the slot without the tasks of updates that came and went during a run.
 
         With ``start-first``, a task that fails before it runs leaves the old one alone. After the
@@ -200,17 +200,20 @@ class Slot:
         outlived: set[str] = set()
         for position, task in enumerate(self.tasks):
             if task.exited_with_0:
-                outlived.update(other.id for other in _outlived(task, self.tasks[position + 1 :]))
+                outlived.update(
+                    other.id
+                    for other in _tasks_of_reverted_update(task, self.tasks[position + 1 :])
+                )
         if not outlived:
             return self
         kept = [i for i, task in enumerate(self.tasks) if task.id not in outlived]
         return Slot(tuple(self.tasks[i] for i in kept), tuple(self.outcomes[i] for i in kept))
 
-    def runs(self, restart_delay: float) -> list[Run]:
+    def runs(self, restart_delay: float) -> list[CleanRun]:
         """Return the runs, oldest first, without those on nodes that are down."""
-        if EXITS.isdisjoint(self.outcomes):
+        if EXIT_OUTCOMES.isdisjoint(self.outcomes):
             return []
-        tasks = [task for task in self.without_outlived_updates().tasks if not task.lost]
+        tasks = [task for task in self.without_reverted_updates().tasks if not task.lost]
         runs = []
         for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False):
             if task.exited_with_0 and task.created:
@@ -218,7 +221,7 @@ class Slot:
         return runs
 
 
-def _outlived(task: Task, later: Sequence[Task]) -> Sequence[Task]:
+def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Task]:
     """Return the tasks between a run and its restart; none if any is a run too, or came later."""
     # A node's clock may be ahead, and a node that reconnects rewrites its ended tasks.
     exited_at = min(task.seen, task.written)
@@ -230,7 +233,7 @@ def _outlived(task: Task, later: Sequence[Task]) -> Sequence[Task]:
     return ()
 
 
-def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> Run:
+def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> CleanRun:
     """Measure a run between its neighbours in the slot, since Swarm keeps no time of the start.
 
     Swarm creates a task when its predecessor ends, even one that could not start, and starts it
@@ -242,12 +245,12 @@ def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: 
     if before is not None and outcome_of(before) in (None, TaskOutcome.REPLACED):
         if task.created < before.written < exited_at:
             lifetime = exited_at - before.written
-        return Run(task, lifetime)
-    if before is not None and outcome_of(before) in EXITS:
-        return Run(task, lifetime - restart_delay)
+        return CleanRun(task, lifetime)
+    if before is not None and outcome_of(before) in EXIT_OUTCOMES:
+        return CleanRun(task, lifetime - restart_delay)
     if lifetime < restart_delay:
-        return Run(task, lifetime)  # it cannot have waited
-    return Run(task, lifetime - restart_delay, doubt=restart_delay)
+        return CleanRun(task, lifetime)  # it cannot have waited
+    return CleanRun(task, lifetime - restart_delay, uncertainty=restart_delay)
 
 
 @dataclass(frozen=True, slots=True)
@@ -269,21 +272,21 @@ class TaskHistory:
 
     service: Service
     slots: tuple[Slot, ...]
-    expected: Expected = Expected.EXITS
+    expected: ExitExpectation = ExitExpectation.EXITS
 
     @classmethod
     def of(
         cls, service: Service, tasks: Iterable[Task], record: RollRecord | None = None
     ) -> TaskHistory:
         """Return the history that a service's tasks show; ``record`` is of its latest rollout."""
-        expected = Expected.of(service, record)
-        by_place: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
+        expected = ExitExpectation.of(service, record)
+        tasks_by_slot: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
         for task in tasks:
             # A replicated job counts its slots from 0, which is otherwise that of a global service.
-            place = (task.slot, "") if service.replicated_job else task.place
-            by_place[place].append(task)
+            slot_key = (task.slot, "") if service.replicated_job else task.slot_key
+            tasks_by_slot[slot_key].append(task)
         return cls(
-            service, tuple([Slot.of(each, expected) for each in by_place.values()]), expected
+            service, tuple([Slot.of(each, expected) for each in tasks_by_slot.values()]), expected
         )
 
     @property
@@ -292,20 +295,20 @@ class TaskHistory:
         for slot in self.slots:
             yield from slot.tasks
 
-    def ended(
+    def tasks_with_outcome(
         self,
         outcomes: Collection[TaskOutcome],
         *,
         after: float = float("-inf"),
         having: Collection[str] = (),
     ) -> Iterator[Task]:
-        """Yield ``Slot.ended`` for all slots."""
+        """Yield ``Slot.tasks_with_outcome`` for all slots."""
         for slot in self.slots:
-            yield from slot.ended(outcomes, after=after, having=having)
+            yield from slot.tasks_with_outcome(outcomes, after=after, having=having)
 
     # --- is the service healthy? -----------------------------------------------------------------
 
-    def loop_to_report(self, now: float) -> FailureLoop | None:
+    def failure_loop_to_report(self, now: float) -> FailureLoop | None:
         """Return the loop in which the present spec's tasks fail; None without one.
 
         Between two crashes a service looks healthy. A loop is two failures in one slot since the
@@ -314,10 +317,12 @@ class TaskHistory:
         service = self.service
         if not service.desired_tasks:
             return None
-        since = max(service.update_started, now - LATELY)
+        since = max(service.update_started, now - RECENT_FAILURE_SECONDS)
         loops = []
         for slot in self.slots:
-            failures = slot.ended(FAILURES, after=since, having=service.secret_ids)
+            failures = slot.tasks_with_outcome(
+                FAILURE_OUTCOMES, after=since, having=service.secret_ids
+            )
             if failures and service.update is None:
                 # A later write has cleared the update's time, but a task on other secrets dates it.
                 updated_at = slot.last_created_without(service.secret_ids)
@@ -328,9 +333,11 @@ class TaskHistory:
             return None
         latest = max((failures[-1] for failures in loops), key=attrgetter("seen"))
         # A loop lasts until its last failure but one is too old to count.
-        return FailureLoop(latest, max(failures[-2].seen for failures in loops) + LATELY)
+        return FailureLoop(
+            latest, max(failures[-2].seen for failures in loops) + RECENT_FAILURE_SECONDS
+        )
 
-    def suspected_loop(self, now: float) -> FailureLoop | None:
+    def suspected_crash_loop(self, now: float) -> FailureLoop | None:
         """Return a loop that a task history of 2 hides; it may be reported, but proves nothing.
 
         Such a slot shows one crash, of a young task that no change of the service has started.
@@ -339,37 +346,43 @@ class TaskHistory:
             if slot.outcomes != (TaskOutcome.CRASHED, None):
                 continue
             crashed = slot.tasks[0]
-            expires_at = crashed.created + RECOVERED
+            expires_at = crashed.created + RECOVERY_PERIOD
             is_restart = self._is_restart(crashed)
-            if is_restart and now < expires_at and not self._explains_its_slot(crashed, now):
+            if (
+                is_restart
+                and now < expires_at
+                and not self._rules_out_forgotten_crash(crashed, now)
+            ):
                 return FailureLoop(crashed, expires_at)
         return None
 
-    def unseen_restarts(self, now: float) -> Iterator[Task]:
+    def restarts_without_history(self, now: float) -> Iterator[Task]:
         """Yield the recent tasks that have replaced one of which Swarm has kept no trace."""
         service = self.service
-        if service.update in MOVING:
+        if service.update in UPDATE_IN_PROGRESS:
             return
         for slot in self.slots:
-            if slot.outcomes not in _SHORT_HISTORIES or not self._is_restart(slot.tasks[0]):
+            if slot.outcomes not in _TRUNCATED_CRASH_HISTORIES or not self._is_restart(
+                slot.tasks[0]
+            ):
                 continue
-            if not self._explains_its_slot(slot.tasks[0], now):
+            if not self._rules_out_forgotten_crash(slot.tasks[0], now):
                 yield slot.tasks[0]
 
     def _is_restart(self, task: Task) -> bool:
         return task.created > self.service.written + _CREATED_WITHIN
 
-    def is_coming_back(self) -> bool:
+    def is_missing_task_on_its_way(self) -> bool:
         """Return whether a missing task is on its way, as after a rollback.
 
         It does not count if its predecessor exited by itself, because it may do so too.
         """
         secret_ids = self.service.secret_ids
         reported = [t for t in self.tasks if secret_ids <= t.secret_ids and not t.lost]
-        if not any(task.coming for task in reported):
+        if not any(task.is_starting for task in reported):
             return False
-        ended = (task for task in reported if not task.live)
-        latest = max(ended, key=attrgetter("seen"), default=None)
+        finished = (task for task in reported if not task.live)
+        latest = max(finished, key=attrgetter("seen"), default=None)
         return latest is None or outcome_of(latest) in {TaskOutcome.LOST, TaskOutcome.REPLACED}
 
     def is_replacing_lost_tasks(self, since: float) -> bool:
@@ -381,8 +394,10 @@ class TaskHistory:
         up = 0
         for slot in self.slots:
             *earlier, latest = slot.tasks
-            was_lost = bool(earlier) and (earlier[-1].rebooted or earlier[-1].ghost)
-            is_replaced = was_lost and latest.coming and latest.created >= since
+            was_lost = bool(earlier) and (
+                earlier[-1].rebooted or earlier[-1].is_stranded_on_lost_node
+            )
+            is_replaced = was_lost and latest.is_starting and latest.created >= since
             if self.service.secret_ids <= latest.secret_ids and (latest.running or is_replaced):
                 up += 1
         return up >= self.service.desired_tasks
@@ -392,7 +407,7 @@ class TaskHistory:
     @property
     def steady_after(self) -> float:
         """Seconds for which a task must run to count as staying up."""
-        return max(RECOVERED, min(self.service.unhealthy_after, LATELY))
+        return max(RECOVERY_PERIOD, min(self.service.unhealthy_after, RECENT_FAILURE_SECONDS))
 
     def steady_tasks(self, now: float) -> list[Task]:
         """Return the tasks that have stayed up, on whichever versions."""
@@ -401,16 +416,16 @@ class TaskHistory:
 
     def is_down(self) -> bool:
         """Return whether no task runs, and a failure rather than an update is the cause."""
-        if self.service.exits or not self.service.desired_tasks:
+        if self.service.runs_to_completion or not self.service.desired_tasks:
             return False
         if any(task.running and not task.lost for task in self.tasks):
             return False
-        has_failed = any(slot.has_failed_last(self.steady_after) for slot in self.slots)
-        return has_failed or self.has_given_up() or self._had_given_up()
+        has_failed = any(slot.has_unrecovered_failure(self.steady_after) for slot in self.slots)
+        return has_failed or self.has_swarm_given_up() or self._had_swarm_given_up()
 
-    def _had_given_up(self) -> bool:
+    def _had_swarm_given_up(self) -> bool:
         """Return whether a server had exited for good, and only an update starts it again."""
-        if self.expected != Expected.SERVER_BY_SPEC:
+        if self.expected != ExitExpectation.SERVER_BY_SPEC:
             return False
         for slot in self.slots:
             if slot.outcomes[-2:] == (TaskOutcome.COMPLETED, None):
@@ -419,28 +434,35 @@ class TaskHistory:
                     return True
         return False
 
-    def is_starting_beside_old_task(self) -> bool:
+    def is_start_first_awaiting_health(self) -> bool:
         """Return whether a ``start-first`` update waits for a health check to pass."""
         if self.service.stops_first or not self.service.unhealthy_after:
             return False
         for slot in self.slots:
-            if slot.tasks[-1].coming and any(task.running for task in slot.tasks):
+            if slot.tasks[-1].is_starting and any(task.running for task in slot.tasks):
                 return True
         return False
 
-    def has_given_up(self) -> bool:
+    def has_swarm_given_up(self) -> bool:
         """Return whether Swarm starts no further task in a slot, as after ``max_attempts``."""
         service = self.service
-        if service.exits or sum(task.unfinished for task in self.tasks) >= service.desired_tasks:
+        if (
+            service.runs_to_completion
+            or sum(task.unfinished for task in self.tasks) >= service.desired_tasks
+        ):
             return False
-        return any(slot.outcomes[-1] in EXITS and slot.tasks[-1].ending for slot in self.slots)
+        return any(
+            slot.outcomes[-1] in EXIT_OUTCOMES and slot.tasks[-1].should_stop for slot in self.slots
+        )
 
     def failing_slots(self) -> Iterator[Slot]:
         """Yield the slots in which the latest attempt to end on the present spec has failed."""
         service = self.service
         for slot in self.slots:
-            exits = slot.ended(EXITS, after=service.update_started, having=service.secret_ids)
-            failures = slot.ended(FAILED_RUNS)
+            exits = slot.tasks_with_outcome(
+                EXIT_OUTCOMES, after=service.update_started, having=service.secret_ids
+            )
+            failures = slot.tasks_with_outcome(FAILED_RUN_OUTCOMES)
             if exits:
                 has_failed = exits[-1] in failures
             elif any(task.live for task in slot.tasks):
@@ -453,9 +475,17 @@ class TaskHistory:
 
     def fails_in_every_slot(self, now: float) -> bool:
         """Return whether no task stays up, although some always run because they fail in turn."""
-        if self.service.exits or self.steady_tasks(now) or not self.is_between_attempts(now):
+        if (
+            self.service.runs_to_completion
+            or self.steady_tasks(now)
+            or not self.is_between_attempts(now)
+        ):
             return False
-        looping = [slot for slot in self.failing_slots() if len(slot.ended(FAILED_RUNS)) > 1]
+        looping = [
+            slot
+            for slot in self.failing_slots()
+            if len(slot.tasks_with_outcome(FAILED_RUN_OUTCOMES)) > 1
+        ]
         return len(looping) >= self.service.desired_tasks
 
     def is_between_attempts(self, now: float) -> bool:
@@ -465,7 +495,7 @@ class TaskHistory:
         has_just_failed = False
         for slot in self.slots:
             on_spec = (t for t in slot.tasks if secret_ids <= t.secret_ids and not t.lost)
-            is_trying = any(_is_under_way(task, now) for task in on_spec)
+            is_trying = any(_is_running_or_starting(task, now) for task in on_spec)
             if slot in failing:
                 has_just_failed |= not is_trying
             elif is_trying:
@@ -475,39 +505,54 @@ class TaskHistory:
     # --- may success be reported? ----------------------------------------------------------------
 
     def recent_failures(self, now: float) -> Iterator[Task]:
-        """Yield the tasks that have failed within ``LATELY`` seconds."""
-        return self.ended(FAILURES, after=now - LATELY)
+        """Yield the tasks that have failed within ``RECENT_FAILURE_SECONDS`` seconds."""
+        return self.tasks_with_outcome(FAILURE_OUTCOMES, after=now - RECENT_FAILURE_SECONDS)
 
     def failures_delaying_success(self, version_id: str, now: float) -> Iterator[Task]:
-        """Yield the tasks that failed on a version within ``RECOVERED``, as did one before them.
+        """Yield the tasks that failed on a version recently, as did one before them.
+
+        The time limit is ``RECOVERY_PERIOD``.
 
         Another secret or an update excuses nothing: only time shows that it has ended the failures.
         """
         for slot in self.slots:
             # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
-            if len(slot.ended(FAILURES, after=now - LATELY)) > 1:
-                yield from slot.ended(FAILURES, after=now - RECOVERED, having=[version_id])
+            if (
+                len(slot.tasks_with_outcome(FAILURE_OUTCOMES, after=now - RECENT_FAILURE_SECONDS))
+                > 1
+            ):
+                yield from slot.tasks_with_outcome(
+                    FAILURE_OUTCOMES, after=now - RECOVERY_PERIOD, having=[version_id]
+                )
 
     def keeps_exiting_on(self, version_id: str, now: float) -> bool:
         """Return whether a service that is only guessed to be a server may fail on a version."""
         outcomes = [TaskOutcome.KEEPS_EXITING]
-        return any(self.ended(outcomes, after=now - LATELY, having=[version_id]))
+        return any(
+            self.tasks_with_outcome(
+                outcomes, after=now - RECENT_FAILURE_SECONDS, having=[version_id]
+            )
+        )
 
-    def unexplained_tasks(self, now: float) -> Iterator[Task]:
-        """Yield the tasks, younger than ``RECOVERED``, whose predecessors may have crashed unseen.
+    def tasks_that_may_hide_crashes(self, now: float) -> Iterator[Task]:
+        """Yield the young tasks whose predecessors may have crashed unseen.
+
+        A task is young for ``RECOVERY_PERIOD``.
 
         With a task history below 3, that is all there is to see of a crash loop.
         """
         service = self.service
-        if service.reruns:
+        if service.update_would_rerun:
             return
-        is_updated = service.update in MOVING
+        is_updated = service.update in UPDATE_IN_PROGRESS
         for slot in self.slots:
-            is_explained = is_updated or any(self._explains_its_slot(t, now) for t in slot.tasks)
-            if not is_explained or self._may_have_lost_a_loop(slot, now):
-                yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+            is_explained = is_updated or any(
+                self._rules_out_forgotten_crash(t, now) for t in slot.tasks
+            )
+            if not is_explained or self._may_have_forgotten_crashes(slot, now):
+                yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERY_PERIOD)
 
-    def _may_have_lost_a_loop(self, slot: Slot, now: float) -> bool:
+    def _may_have_forgotten_crashes(self, slot: Slot, now: float) -> bool:
         """Return whether a task has just crashed, and the history begins only shortly before that.
 
         Updates in quick succession push the other crashes of a loop out of the history.
@@ -515,35 +560,35 @@ class TaskHistory:
         begins_at = slot.tasks[0].created
         if begins_at <= self.service.created + _CREATED_WITHIN:
             return False  # Swarm still has the slot's first task
-        crashes = slot.ended(CRASHES, after=now - RECOVERED)
-        return any(task.seen - begins_at < RECOVERED for task in crashes)
+        crashes = slot.tasks_with_outcome(CRASH_OUTCOMES, after=now - RECOVERY_PERIOD)
+        return any(task.seen - begins_at < RECOVERY_PERIOD for task in crashes)
 
-    def _explains_its_slot(self, task: Task, now: float) -> bool:
+    def _rules_out_forgotten_crash(self, task: Task, now: float) -> bool:
         """Return whether a task shows that Swarm has forgotten no recent crash before it."""
         service = self.service
-        has_failed = task.failed or outcome_of(task, self.expected) in FAILURES
-        if not (task.live or has_failed) or task.created <= now - LATELY:
+        has_failed = task.failed or outcome_of(task, self.expected) in FAILURE_OUTCOMES
+        if not (task.live or has_failed) or task.created <= now - RECENT_FAILURE_SECONDS:
             return True
         if task.created <= service.created + _CREATED_WITHIN:
             return True  # it is one of the service's first tasks
         if service.update is not None:
             return task.created <= service.written + _CREATED_WITHIN  # the update has started it
         # A write that restarts no task leaves no update state. Only a new count explains a task.
-        return service.scaled and abs(task.created - service.written) <= _CREATED_WITHIN
+        return service.last_write_scaled and abs(task.created - service.written) <= _CREATED_WITHIN
 
     # --- has a job finished? ---------------------------------------------------------------------
 
-    def has_run_out(self) -> bool:
+    def has_no_live_task(self) -> bool:
         """Return whether no task runs or waits, apart from those that were lost with a node.
 
         Swarm may be about to create another one: see ``changed_at``.
         """
-        return not any(task.live and not task.ghost for task in self.tasks)
+        return not any(task.live and not task.is_stranded_on_lost_node for task in self.tasks)
 
-    def failed_run(self) -> Task | None:
+    def latest_crashed_run(self) -> Task | None:
         """Return the crash with which a slot's latest run on the present spec has ended, if any."""
         for slot in self.slots:
-            exited = slot.ended(EXITS, having=self.service.secret_ids)
+            exited = slot.tasks_with_outcome(EXIT_OUTCOMES, having=self.service.secret_ids)
             if exited and outcome_of(exited[-1]) == TaskOutcome.CRASHED:
                 return exited[-1]
         return None
@@ -558,41 +603,46 @@ class TaskHistory:
     def blames_version(self, version_id: str, since: float, now: float) -> bool:
         """Return whether the service crashes on a version, by the tasks that ended after a time."""
         service = self.service
-        if service.reruns or not service.desired_tasks:
+        if service.update_would_rerun or not service.desired_tasks:
             return False
-        running = sum(task.running for task in _reported_on(version_id, self.tasks))
+        running = sum(task.running for task in _reachable_tasks_on(version_id, self.tasks))
         for slot in self.slots:
-            crashes = slot.ended(CRASHES, after=since, having=[version_id])
-            if len(crashes) > 1 and now - crashes[-2].seen < LATELY:
+            crashes = slot.tasks_with_outcome(CRASH_OUTCOMES, after=since, having=[version_id])
+            if len(crashes) > 1 and now - crashes[-2].seen < RECENT_FAILURE_SECONDS:
                 return True  # repeated crashes count even if a task is up just now
             if crashes and running < service.desired_tasks:
                 # One crash counts if no task has replaced it. Not if no node accepts the
                 # replacement: it would not be placed with another version either.
-                successors = _reported_on(version_id, slot.tasks)
+                successors = _reachable_tasks_on(version_id, slot.tasks)
                 if not any(task.running or task.unplaced for task in successors):
                     return True
         return False
 
     def exits_on(self, version_id: str, since: float) -> Iterator[Task]:
         """Yield the tasks that exited by themselves on a version after a time, with any code."""
-        exited = self.ended(EXITS, after=since, having=[version_id])
+        exited = self.tasks_with_outcome(EXIT_OUTCOMES, after=since, having=[version_id])
         return (task for task in exited if not task.lost)
 
-    def runs_by_slot(self) -> list[list[Run]]:
+    def runs_by_slot(self) -> list[list[CleanRun]]:
         """Return the runs of each slot, by which a worker's exits are judged."""
         return [slot.runs(self.service.restart_delay) for slot in self.slots]
 
     def crashed_after_long_run(self, version_id: str) -> bool:
-        """Return whether a task stayed up on a version for ``LATELY`` seconds before it failed."""
-        failed = self.ended(FAILURES, having=[version_id])
-        return any(task.created and task.seen - task.created >= LATELY for task in failed)
+        """Return whether a task stayed up on a version for a while before it failed.
+
+        It must have run for ``RECENT_FAILURE_SECONDS``.
+        """
+        failed = self.tasks_with_outcome(FAILURE_OUTCOMES, having=[version_id])
+        return any(
+            task.created and task.seen - task.created >= RECENT_FAILURE_SECONDS for task in failed
+        )
 
 
-def _reported_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
+def _reachable_tasks_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
     """Yield the tasks with a version, apart from those whose node is down."""
     return (task for task in tasks if version_id in task.secret_ids and not task.lost)
 
 
-def _is_under_way(task: Task, now: float) -> bool:
-    is_starting = task.state == "starting" and not task.ending
-    return task.running or (is_starting and now - task.seen >= _JUST_STARTED)
+def _is_running_or_starting(task: Task, now: float) -> bool:
+    is_starting = task.state == "starting" and not task.should_stop
+    return task.running or (is_starting and now - task.seen >= _JUST_STARTED_SECONDS)

@@ -13,27 +13,33 @@ from typing import TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import (
-    is_of_another,
+    belongs_to_other_entry,
+    entries_by_exact_name,
     match_name,
     name_patterns,
-    owners_of,
 )
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, is_part
-from bridge.model.stored.marks import By, RollRecord
-from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
-from bridge.model.stored.same_content import same_content
+from bridge.model.stored.marks import QuarantineCause, RollRecord
+from bridge.model.stored.refusals import ContentVerdict, RefusedWrite
+from bridge.model.stored.requests import (
+    Approval,
+    FileFieldsRequest,
+    OperatorRequest,
+    Pause,
+    RequestCommand,
+)
+from bridge.model.stored.same_content import same_value_ids
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_reads import VaultRead
 from bridge.model.stored.vault_requests import RequestLog
-from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.placement import NoNode, no_node_for
+from bridge.model.swarm.placement import Unschedulable, why_unschedulable
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX
-from bridge.model.versions.names import names_by_hand
+from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
 
 _K = TypeVar("_K")
@@ -41,7 +47,7 @@ _V = TypeVar("_V")
 
 
 @dataclass(frozen=True, slots=True)
-class Unread:
+class UnparsedObject:
     """An object that the engine listed but the bridge could not parse, e.g. from a newer engine.
 
     It may refer to any Docker secret. While one exists, nothing is removed, no lease is revoked,
@@ -95,7 +101,7 @@ class SwarmView:
         audit: The head of the evidence chain, from the state config; None if there is none.
         vault_requests: The answers to the requests in Vault, from the state config.
         reads: The reads of Vault that commands wait for, by their ids, from the state config.
-        nodes: Fingerprint of the nodes, see ``surroundings_of``.
+        nodes: Fingerprint of the nodes, see ``scheduler_inputs_hash``.
         unclear: Ids of services that exist, but about which nothing else is known.
         container: The id of this bridge's container; empty outside a container.
         standing_in: Ids of the versions whose Docker secrets are in use, or may be restored, in
@@ -106,7 +112,7 @@ class SwarmView:
             skipped.
         node_names: Host names by node id.
         all_nodes: The nodes; none if any of them could not be parsed.
-        part_of: The view of the whole swarm, if this one has only a group of its objects.
+        whole_view: The view of the whole swarm, if this one has only a group of its objects.
     """
 
     as_of: float
@@ -114,18 +120,18 @@ class SwarmView:
     services: tuple[Service, ...]
     tasks: tuple[Task, ...]
     has_state: bool = True
-    verdicts: Mapping[str, Verdict] = field(default_factory=dict)
+    verdicts: Mapping[str, ContentVerdict] = field(default_factory=dict)
     wishes: Mapping[str, OperatorRequest] = field(default_factory=dict)
     pauses: Mapping[str, Pause] = field(default_factory=dict)
     resumed: Mapping[str, Pause] = field(default_factory=dict)
     approvals: Mapping[str, Approval] = field(default_factory=dict)
-    refusals: Mapping[str, Refusal] = field(default_factory=dict)
-    fields: Mapping[str, FieldsWish] = field(default_factory=dict)
+    refusals: Mapping[str, RefusedWrite] = field(default_factory=dict)
+    fields: Mapping[str, FileFieldsRequest] = field(default_factory=dict)
     copies: Mapping[str, str] = field(default_factory=dict, repr=False)
     audit: AuditHead | None = None
     vault_requests: RequestLog = field(default_factory=RequestLog)
     reads: Mapping[str, VaultRead] = field(default_factory=dict)
-    unread: tuple[Unread, ...] = ()
+    unread: tuple[UnparsedObject, ...] = ()
     nodes: str = ""
     unclear: frozenset[str] = frozenset()
     container: str = ""
@@ -134,25 +140,29 @@ class SwarmView:
     needed_files: frozenset[str] = frozenset()
     node_names: Mapping[str, str] = field(default_factory=dict)
     all_nodes: tuple[Node, ...] = ()
-    part_of: SwarmView | None = field(default=None, repr=False, compare=False)
+    whole_view: SwarmView | None = field(default=None, repr=False, compare=False)
 
     @cached_property
-    def blind(self) -> bool:
+    def has_unparsed_objects(self) -> bool:
         """Whether an object that could not be parsed may refer to any Docker secret."""
         return any(unread.kind != "node" for unread in self.unread)
 
+    blind = property(lambda self: self.has_unparsed_objects)  # released name
+
     @cached_property
-    def torn(self) -> bool:
+    def is_inconsistent(self) -> bool:
         """Whether the read is inconsistent, because a service changed during it."""
         return any(service.torn for service in self.services)
+
+    torn = property(lambda self: self.is_inconsistent)  # released name
 
     @property
     def may_miss_references(self) -> bool:
         """Whether something may use a Docker secret although this read does not show it."""
-        return self.blind or self.torn
+        return self.has_unparsed_objects or self.is_inconsistent
 
     @cached_property
-    def mirrors(self) -> tuple[SecretVersion, ...]:
+    def versions(self) -> tuple[SecretVersion, ...]:
         """All secret versions, of every instance.
 
         Labels about removed services are dropped, except for failures. The engine never reuses an
@@ -163,7 +173,9 @@ class SwarmView:
         if any(unread.kind == "service" for unread in self.unread):
             return versions  # the set of existing services is unknown
         alive = self.service_by_id.keys() | self.unclear
-        return tuple(version.without_gone(alive) for version in versions)
+        return tuple(version.without_removed_services(alive) for version in versions)
+
+    mirrors = property(lambda self: self.versions)  # released name
 
     def _with_files(self, version: SecretVersion) -> SecretVersion:
         """Return a version without its removed parts, unless an alias still has their bytes."""
@@ -178,7 +190,7 @@ class SwarmView:
         left = [
             file.id for name, file in files.items() if name in in_aliases or self.exists(file.id)
         ]
-        return version.with_parts_in(left)
+        return version.without_removed_parts(left)
 
     def exists(self, secret_id: str) -> bool:
         """Return whether the engine has a Docker secret."""
@@ -196,49 +208,59 @@ class SwarmView:
         view = replace(self, secrets=tuple(by_id.values()))
         vars(view)["secret_by_id"] = by_id
         if versions is not None:
-            vars(view)["mirrors"] = versions
+            vars(view)["versions"] = versions
         return view
 
-    def gone_services(self, version: SecretVersion) -> frozenset[str]:
+    def removed_service_ids(self, version: SecretVersion) -> frozenset[str]:
         """Return the ids of the services that a version's labels name and this read lacks."""
         missing = (id_ for id_ in version.about if id_ not in self.service_by_id)
-        return frozenset(() if self.blind else missing) - self.unclear
+        return frozenset(() if self.has_unparsed_objects else missing) - self.unclear
 
-    def failure_on_removed(self, version: SecretVersion) -> str | None:
+    gone_services = removed_service_ids  # released name
+
+    def failure_on_removed_service(self, version: SecretVersion) -> str | None:
         """Return why a version failed on a service that was removed since; None if it did not."""
         if not version.quarantined:
             return None
-        gone = self.gone_services(version)
-        failures = version.quarantines(By.FAILURE)
+        gone = self.removed_service_ids(version)
+        failures = version.quarantines(QuarantineCause.FAILURE)
         return next((why for service_id, why in failures.items() if service_id in gone), None)
 
-    def wish_to(self, do: Do, name: str) -> OperatorRequest | None:
+    failure_on_removed = failure_on_removed_service  # released name
+
+    def pending_request(self, do: RequestCommand, name: str) -> OperatorRequest | None:
         """Return a secret's request if it comes from the command ``do`` and was not refused."""
         request = self.wishes.get(name)
         return request if request and request.do == do and not request.refused else None
 
-    def being_adopted(self, name: str) -> frozenset[str]:
+    wish_to = pending_request  # released name
+
+    def ids_being_adopted(self, name: str) -> frozenset[str]:
         """Return the ids of the Docker secrets in a secret's pending ``adopt`` request."""
-        request = self.wish_to(Do.ADOPT, name)
+        request = self.pending_request(RequestCommand.ADOPT, name)
         return frozenset(each.secret_id for each in request.adopts) if request else frozenset()
 
     def has_lost_state(self, instance: str) -> bool:
         """Return whether the state config is missing, although the instance has versions."""
-        return not self.has_state and any(version.instance == instance for version in self.mirrors)
+        return not self.has_state and any(version.instance == instance for version in self.versions)
 
-    def mirrors_of(self, instance: str, name: str) -> tuple[SecretVersion, ...]:
+    def versions_of(self, instance: str, name: str) -> tuple[SecretVersion, ...]:
         """Return the versions of one secret, from any source, newest first."""
         return self._versions_by_name.get((instance, name), ())
 
+    mirrors_of = versions_of  # released name
+
     @cached_property
     def _versions_by_name(self) -> Mapping[tuple[str, str], tuple[SecretVersion, ...]]:
-        newest_first = sorted(self.mirrors, key=by_order, reverse=True)
+        newest_first = sorted(self.versions, key=by_order, reverse=True)
         return grouped(((version.instance, version.secret), version) for version in newest_first)
 
     @cached_property
-    def mirror_by_id(self) -> Mapping[str, SecretVersion]:
+    def version_by_id(self) -> Mapping[str, SecretVersion]:
         """Versions by the id of their Docker secret."""
-        return {version.id: version for version in self.mirrors}
+        return {version.id: version for version in self.versions}
+
+    mirror_by_id = property(lambda self: self.version_by_id)  # released name
 
     @cached_property
     def service_by_name(self) -> Mapping[str, Service]:
@@ -248,7 +270,7 @@ class SwarmView:
     @property
     def service_names(self) -> Collection[str]:
         """The names of all services in the swarm, even if this view is only a part of it."""
-        return (self.part_of or self).service_by_name.keys()
+        return (self.whole_view or self).service_by_name.keys()
 
     @cached_property
     def service_by_id(self) -> Mapping[str, Service]:
@@ -260,17 +282,19 @@ class SwarmView:
         """Docker secrets by id."""
         return {secret.id: secret for secret in self.secrets}
 
-    def is_a_bridges(self, secret_id: str) -> bool:
+    def is_managed(self, secret_id: str) -> bool:
         """Return whether a bridge of any instance manages a Docker secret, going by its labels."""
         secret = self.secret_by_id.get(secret_id)
         if secret is None or self.is_hand_made_alias(secret_id):
             return False
         return any(label.startswith(PREFIX) for label in secret.labels)
 
+    is_a_bridges = is_managed  # released name
+
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
         """Return whether a Docker secret is hand-made, or is this instance's but lost labels."""
         secret = self.secret_by_id.get(secret_id)
-        if secret is None or secret_id in self.mirror_by_id or is_part(secret.labels):
+        if secret is None or secret_id in self.version_by_id or is_part(secret.labels):
             return False
         if secret_id in self.alias_by_id:
             return False
@@ -282,27 +306,33 @@ class SwarmView:
         return {secret.name.lower(): secret for secret in self.secrets if not secret.removed}
 
     @cached_property
-    def strays(self) -> tuple[DockerSecret, ...]:
+    def orphaned_parts(self) -> tuple[DockerSecret, ...]:
         """The parts that no version names, of any instance."""
         parts = [secret for secret in self.secrets if is_part(secret.labels)]
         named = {
-            part.id for version in self.mirrors if version.parts for part in version.parts.values()
+            part.id for version in self.versions if version.parts for part in version.parts.values()
         }
         return tuple(part for part in parts if part.id not in named)
 
-    def litter(self, instance: str) -> list[DockerSecret]:
+    strays = property(lambda self: self.orphaned_parts)  # released name
+
+    def removable_orphans(self, instance: str) -> list[DockerSecret]:
         """Return an instance's strays that are safe to remove."""
-        own = (stray for stray in self.strays if stray.labels.get(INSTANCE) == instance)
+        own = (stray for stray in self.orphaned_parts if stray.labels.get(INSTANCE) == instance)
         return [s for s in own if self.may_remove(s.id) and s.id not in self.needed_ids]
+
+    litter = removable_orphans  # released name
 
     def may_remove(self, file_id: str) -> bool:
         """Return whether nothing refers to one file's Docker secret, whatever its version (I1)."""
         return not (self.may_miss_references or file_id in self.needed_files)
 
-    def holder_of(self, name: str, instance: str) -> DockerSecret | None:
+    def secret_occupying(self, name: str, instance: str) -> DockerSecret | None:
         """Return the Docker secret that occupies a name, ignoring removable strays."""
         holder = self.secret_by_lower_name.get(name.lower())
-        return None if holder is None or holder in self.litter(instance) else holder
+        return None if holder is None or holder in self.removable_orphans(instance) else holder
+
+    holder_of = secret_occupying  # released name
 
     @cached_property
     def tasks_by_service(self) -> Mapping[str, tuple[Task, ...]]:
@@ -325,34 +355,34 @@ class SwarmView:
     def _histories(self) -> dict[str, TaskHistory]:
         return {}
 
-    def no_node_for(self, service: Service) -> NoNode | None:
+    def why_unschedulable(self, service: Service) -> Unschedulable | None:
         """Return why an update of a service cannot be scheduled; None unless that is certain."""
-        return no_node_for(service, self.tasks_by_service.get(service.id, ()), self.all_nodes)
+        return why_unschedulable(service, self.tasks_by_service.get(service.id, ()), self.all_nodes)
 
     def is_unplaced(self, service: Service) -> bool:
         """Return whether a service has no task on a working node, and no node takes one."""
-        no_node = self.no_node_for(service)
+        no_node = self.why_unschedulable(service)
         return no_node is not None and no_node.unplaced
 
     @cached_property
     def ids_awaiting_a_node(self) -> frozenset[str]:
         """Ids of the Docker secrets that are in use by services which cannot be scheduled."""
         ids: set[str] = set()
-        for service in filter(self.no_node_for, self.services):
+        for service in filter(self.why_unschedulable, self.services):
             tasks = self.tasks_by_service.get(service.id, ())
-            ids.update(service.secret_ids, service.returns_to)
+            ids.update(service.secret_ids, service.rollback_secret_ids)
             ids.update(*(task.secret_ids for task in tasks if task.unfinished))
-            for version in self.open_records.get(service.id, ()):
-                ids.update(version.records[service.id].before_ids)
+            for version in self.rolling_versions_by_service.get(service.id, ()):
+                ids.update(version.records[service.id].baseline_ids)
         return frozenset(ids)
 
-    def is_on_its_way(self, version: SecretVersion) -> bool:
+    def has_active_rollout(self, version: SecretVersion) -> bool:
         """Return whether a version has an open rollout that can go on, forward or back."""
         for service_id in filter(version.is_rolling_to, version.records):
             service = self.service_by_id.get(service_id)
             block = version.block_for(service_id)
             stays_blocked = block is not None and not block.back
-            if not (stays_blocked or (service and self.no_node_for(service))):
+            if not (stays_blocked or (service and self.why_unschedulable(service))):
                 return True
         return False
 
@@ -373,21 +403,25 @@ class SwarmView:
         return grouped((held, service) for service in self.services for held in service.secret_ids)
 
     @cached_property
-    def services_by_previous(self) -> Mapping[str, tuple[Service, ...]]:
+    def services_by_previous_secret(self) -> Mapping[str, tuple[Service, ...]]:
         """Services by the id of each Docker secret that their PreviousSpec refers to."""
         return grouped(
             (held, service) for service in self.services for held in service.previous or ()
         )
 
+    services_by_previous = property(lambda self: self.services_by_previous_secret)  # released name
+
     @cached_property
-    def open_records(self) -> Mapping[str, tuple[SecretVersion, ...]]:
+    def rolling_versions_by_service(self) -> Mapping[str, tuple[SecretVersion, ...]]:
         """Versions with an open rollout, by the id of the service being rolled."""
         return grouped(
             (service_id, version)
-            for version in self.mirrors
+            for version in self.versions
             for service_id, record in version.records.items()
             if not record.done
         )
+
+    open_records = property(lambda self: self.rolling_versions_by_service)  # released name
 
     def latest_record(self, service: Service) -> RollRecord | None:
         """Return the record of the latest rollout that replaced a service's tasks."""
@@ -399,20 +433,22 @@ class SwarmView:
 
     def _find_latest_record(self, service: Service) -> RollRecord | None:
         records = []
-        for in_spec in filter(None, map(self.mirror_by_id.get, service.secret_ids)):
-            for version in self.mirrors_of(in_spec.instance, in_spec.secret):
+        for in_spec in filter(None, map(self.version_by_id.get, service.secret_ids)):
+            for version in self.versions_of(in_spec.instance, in_spec.secret):
                 record = version.records.get(service.id)
                 if record and not record.skipped:
                     records.append(record)
         return max(records, key=lambda record: (record.at, record.run), default=None)
 
-    def rolling_to(self, instance: str, service_id: str) -> list[SecretVersion]:
+    def versions_rolling_to(self, instance: str, service_id: str) -> list[SecretVersion]:
         """Return an instance's versions with an open rollout to a service, in its spec or not."""
         return [
             version
-            for version in self.open_records.get(service_id, ())
+            for version in self.rolling_versions_by_service.get(service_id, ())
             if version.instance == instance
         ]
+
+    rolling_to = versions_rolling_to  # released name
 
     # --- aliases ---------------------------------------------------------------------------------
 
@@ -436,19 +472,19 @@ class SwarmView:
         """The aliases that have the bytes of removed Docker secrets, by the ids of those."""
         return {
             version.files[file].id: alias
-            for version in self.mirrors
+            for version in self.versions
             for file, alias in version.in_aliases.items()
         }
 
     def is_hand_made_alias(self, secret_id: str) -> bool:
         """Return whether a Docker secret is an alias that holds no known version."""
         alias = self.alias_by_id.get(secret_id)
-        return alias is not None and alias.version_id not in self.mirror_by_id
+        return alias is not None and alias.version_id not in self.version_by_id
 
     def hand_made_under_alias(self, secret: DesiredSecret) -> list[DockerSecret]:
         """Return the hand-made Docker secrets that occupy the names of configured aliases."""
         holders = (self.secret_by_lower_name.get(name.lower()) for _, name in secret.aliases)
-        return [holder for holder in holders if holder and not self.is_a_bridges(holder.id)]
+        return [holder for holder in holders if holder and not self.is_managed(holder.id)]
 
     def hand_made_versions(self, secret: DesiredSecret) -> tuple[DockerSecret, ...]:
         """Return a secret's hand-made Docker secrets that are in use or are aliases.
@@ -459,7 +495,7 @@ class SwarmView:
         if not by_name:
             return ()
         # Only a pattern needs a look at all names.
-        names = by_name if name_patterns(secret) else (secret.name, *secret.known_as)
+        names = by_name if name_patterns(secret) else (secret.name, *secret.hand_made_base_names)
         candidates = self.hand_made_named(names)
         return tuple(each for each in candidates if match_name(secret, each.name))
 
@@ -473,10 +509,10 @@ class SwarmView:
         return grouped(
             (name, secret)
             for secret in self.secrets
-            if secret.id not in self.mirror_by_id
+            if secret.id not in self.version_by_id
             if secret.id in self.used_ids or secret.id in self.alias_by_id
-            if not self.is_a_bridges(secret.id)
-            for name in names_by_hand(secret.name)
+            if not self.is_managed(secret.id)
+            for name in hand_made_base_names(secret.name)
         )
 
     @cached_property
@@ -502,7 +538,7 @@ class SwarmView:
         A task on a node that is down may come back, so it counts too. An object that could not be
         parsed may refer to any version, so all count as used while one exists.
         """
-        used = set(self.mirror_by_id) if self.blind else set[str]()
+        used = set(self.version_by_id) if self.has_unparsed_objects else set[str]()
         used.update(self.aliased_ids, *(service.secret_ids for service in self.services))
         used.update(*{task.secret_ids for task in self.tasks if task.unfinished})
         return frozenset(used)
@@ -518,16 +554,18 @@ class SwarmView:
         if secret_id in self.aliased_ids:
             return True
         unsure = self.may_miss_references
-        if secret_id in self.services_by_secret or (unsure and secret_id in self.mirror_by_id):
+        if secret_id in self.services_by_secret or (unsure and secret_id in self.version_by_id):
             return True
         users = self.tasks_by_secret.get(secret_id, ())
         return any(task.id not in absent or not task.lost for task in users)
 
-    def is_lost(self, secret_id: str) -> bool:
+    def is_only_on_down_nodes(self, secret_id: str) -> bool:
         """Return whether only tasks on nodes that are down still have a Docker secret."""
         users = self.tasks_by_secret.get(secret_id, ())
         lost = frozenset(task.id for task in users if task.lost)
         return bool(lost) and not self.is_used(secret_id, lost)
+
+    is_lost = is_only_on_down_nodes  # released name
 
     @cached_property
     def tasks_by_secret(self) -> Mapping[str, tuple[Task, ...]]:
@@ -536,20 +574,24 @@ class SwarmView:
         return grouped((held, task) for task in unfinished for held in task.secret_ids)
 
     @cached_property
-    def before_ids(self) -> frozenset[str]:
+    def baseline_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets in the baselines of open rollouts."""
-        records = (record for version in self.mirrors for record in version.records.values())
-        return frozenset().union(*(record.before_ids for record in records if not record.done))
+        records = (record for version in self.versions for record in version.records.values())
+        return frozenset().union(*(record.baseline_ids for record in records if not record.done))
+
+    before_ids = property(lambda self: self.baseline_ids)  # released name
 
     @cached_property
-    def back_ids(self) -> frozenset[str]:
+    def rollback_target_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a rollback by the bridge or by Swarm may restore.
 
         No task can start on a credential whose Docker secrets were removed, so it is left out.
         """
-        ids = self.before_ids.union(*(service.returns_to for service in self.services))
-        versions = filter(None, map(self.mirror_by_id.get, ids))
+        ids = self.baseline_ids.union(*(service.rollback_secret_ids for service in self.services))
+        versions = filter(None, map(self.version_by_id.get, ids))
         return ids - {version.id for version in versions if version.leased and version.is_gone}
+
+    back_ids = property(lambda self: self.rollback_target_ids)  # released name
 
     @cached_property
     def identities_in_use(self) -> frozenset[Identity]:
@@ -557,8 +599,8 @@ class SwarmView:
 
         Several secrets may share a path, and each then has its own Docker secret for a version.
         """
-        ids = self.used_ids | self.back_ids
-        identities = {self._identity_of_value(v) for v in self.mirrors if v.id in ids}
+        ids = self.used_ids | self.rollback_target_ids
+        identities = {self._identity_of_value(v) for v in self.versions if v.id in ids}
         for newest, *older in self._versions_by_name.values():
             if newest.asides:  # quarantined, so services are about to roll back
                 identities.update([version.identity for version in older if not version.asides][:1])
@@ -572,30 +614,32 @@ class SwarmView:
         """
         if version.id not in self.alias_by_id:
             return version.identity
-        newest, *older = self.mirrors_of(version.instance, version.secret)
+        newest, *older = self.versions_of(version.instance, version.secret)
         is_same_path = newest.identity.source == version.identity.source
-        if is_same_path and version.id in same_content(newest, older):
+        if is_same_path and version.id in same_value_ids(newest, older):
             return newest.identity
         return version.identity
 
     @cached_property
-    def numbers_by_life(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
+    def used_numbers_by_path(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
         """The numbers of ``identities_in_use``, by source and creation time of the path (I12)."""
         return grouped(
             ((identity.source, identity.path_created), identity.version)
             for identity in self.identities_in_use
         )
 
+    numbers_by_life = property(lambda self: self.used_numbers_by_path)  # released name
+
     @cached_property
     def unconfirmed_identities(self) -> frozenset[Identity]:
         """The Vault versions that a service has without confirming them, under any name."""
-        labelled = (version for version in self.mirrors if version.unconfirmed)
+        labelled = (version for version in self.versions if version.unconfirmed)
         return frozenset(v.identity for v in labelled if v.id in self.services_by_secret)
 
     @cached_property
     def identities_declared_unused(self) -> frozenset[Identity]:
         """The Vault versions that any secret on their path has declared unused."""
-        return frozenset(version.identity for version in self.mirrors if version.unused)
+        return frozenset(version.identity for version in self.versions if version.unused)
 
     @cached_property
     def needed_ids(self) -> frozenset[str]:
@@ -608,17 +652,17 @@ class SwarmView:
         - Those that stand in for any of these.
         """
         previous = (service.previous for service in self.services if service.previous)
-        recorded = self.before_ids.union(*self._untried_baselines())
+        recorded = self.baseline_ids.union(*self._untried_baselines())
         return self.used_ids.union(recorded, self.standing_in, *previous)
 
     def _untried_baselines(self) -> Iterator[frozenset[str]]:
-        for version in self.mirrors:
+        for version in self.versions:
             for service in self.services_by_secret.get(version.id, ()) if version.records else ():
-                record = version.untried(service.id)
+                record = version.untried_record(service.id)
                 if record:
-                    yield record.before_ids
+                    yield record.baseline_ids
 
-    def is_at_rest(self, secret_id: str) -> bool:
+    def is_used_only_at_zero_tasks(self, secret_id: str) -> bool:
         """Return whether services refer to a Docker secret, but none of them wants any task.
 
         The version then cannot be proven, and nothing waits for that.
@@ -626,34 +670,44 @@ class SwarmView:
         users = self.services_by_secret.get(secret_id, ())
         return bool(users) and not any(service.desired_tasks for service in users)
 
-    def is_shared(self, secret_id: str) -> bool:
+    is_at_rest = is_used_only_at_zero_tasks  # released name
+
+    def is_credential_shared(self, secret_id: str) -> bool:
         """Return whether another version holds the same credential as this generation.
 
         Revoking it would break that version too, so it is kept valid. Versions whose credential has
         expired or been revoked do not count.
         """
-        version = self.mirror_by_id.get(secret_id)
-        ties = version.ties if version else ()
+        version = self.version_by_id.get(secret_id)
+        ties = version.credential_keys if version else ()
         return any(
-            other.id != secret_id for tie in ties for other in self._versions_by_tie.get(tie, ())
+            other.id != secret_id
+            for tie in ties
+            for other in self._versions_by_credential_key.get(tie, ())
         )
 
-    @cached_property
-    def _versions_by_tie(self) -> Mapping[tuple[str, ...], tuple[SecretVersion, ...]]:
-        return grouped((tie, version) for version in self.mirrors for tie in version.ties)
+    is_shared = is_credential_shared  # released name
 
-    def of_static_role(self, source: Source, role: str) -> Iterator[SecretVersion]:
+    @cached_property
+    def _versions_by_credential_key(self) -> Mapping[tuple[str, ...], tuple[SecretVersion, ...]]:
+        return grouped(
+            (tie, version) for version in self.versions for tie in version.credential_keys
+        )
+
+    def versions_of_static_role(self, source: Source, role: str) -> Iterator[SecretVersion]:
         """Yield all versions that hold a password of a static role, in any secret or instance.
 
         A secret may have been renamed while services still use a version under its former name.
         """
         engine = source.namespace, source.mount
-        for version in self.mirrors:
+        for version in self.versions:
             other, leased = version.identity.source, version.leased
             if leased is None or leased.role != role or other.has_lease:
                 continue
             if (other.namespace, other.mount) == engine:
                 yield version
+
+    of_static_role = versions_of_static_role  # released name
 
     @cached_property
     def live_ids(self) -> frozenset[str]:
@@ -663,13 +717,21 @@ class SwarmView:
         reported.
         """
         return frozenset().union(
-            *{task.secret_ids for task in self.tasks if task.live and not task.ghost}
+            *{
+                task.secret_ids
+                for task in self.tasks
+                if task.live and not task.is_stranded_on_lost_node
+            }
         )
 
     @cached_property
     def running_ids(self) -> frozenset[str]:
         """The subset of ``live_ids`` held by a running task, even one that should stop."""
-        running = (task for task in self.tasks if task.state == "running" and not task.ghost)
+        running = (
+            task
+            for task in self.tasks
+            if task.state == "running" and not task.is_stranded_on_lost_node
+        )
         return frozenset().union(*{task.secret_ids for task in running})
 
     @cached_property
@@ -694,10 +756,20 @@ def hand_made_in_use(
     A rotation replaces them only in listed services.
     """
     secrets = tuple(secrets)
-    matches = [(secret, found) for secret in secrets if (found := swarm.hand_made_versions(secret))]
-    owners = owners_of(secrets) if matches else {}
+    matches = [
+        (secret, docker_secrets)
+        for secret in secrets
+        if (docker_secrets := swarm.hand_made_versions(secret))
+    ]
+    owners = entries_by_exact_name(secrets) if matches else {}
     by_name = {}
-    for secret, found in matches:
-        if own := tuple(each for each in found if not is_of_another(secret, each.name, owners)):
+    for secret, docker_secrets in matches:
+        if own := tuple(
+            each for each in docker_secrets if not belongs_to_other_entry(secret, each.name, owners)
+        ):
             by_name[secret.name] = own
     return by_name
+
+
+# Former names, which are released.
+Unread = UnparsedObject

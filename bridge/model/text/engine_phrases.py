@@ -58,7 +58,7 @@ _STORED_ADVICE = (
     "; read its log first: a service that exits by design needs `kind: worker` or `kind: job`, and"
     " any other `kind: server`"
 )
-_ASIDES = {
+_INLINE_REMARKS = {
     ", as a task does when its health check fails": (
         ". A task may also exit with 0 when its health check fails"
     ),
@@ -70,13 +70,13 @@ _ASIDES = {
 """Remarks in the middle of a mark, and the sentences that end a message in their place."""
 
 
-def in_plain_words(text: str) -> str:
+def translate_engine_phrases(text: str) -> str:
     """Return a message with known phrases translated. Parts of it may be translated already."""
     text = _translated(text)
     ending = ""
-    for aside, sentence in _ASIDES.items():
-        if aside in text or sentence in text:
-            text = text.replace(aside, "").replace(sentence, "")
+    for remark, sentence in _INLINE_REMARKS.items():
+        if remark in text or sentence in text:
+            text = text.replace(remark, "").replace(sentence, "")
             ending += sentence
     if "; " in text:
         for pattern, replacement in _SENTENCES:
@@ -92,4 +92,8 @@ def _translated(text: str) -> str:
 
 def cause_of_failure(why: str) -> str:
     """Return the cause that a mark records, without Swarm's reaction if a task's error follows."""
-    return in_plain_words(_LEADING_REACTION.sub("", _translated(why)))
+    return translate_engine_phrases(_LEADING_REACTION.sub("", _translated(why)))
+
+
+# Former names, which are released.
+in_plain_words = translate_engine_phrases

@@ -87,7 +87,7 @@ def _template_error(error: str) -> str:
 
 _DATABASE_MESSAGE = re.compile(r"\b(?:ERROR|FATAL|pq|mssql|ORA-\d+|Error \d{4}(?: \(\w{5}\))?): ")
 
-_NEAR = re.compile(r"""( near | string |\btype [\w ]+: )(?:["'].*["']|["'].*)""")
+_SYNTAX_ERROR_FRAGMENT = re.compile(r"""( near | string |\btype [\w ]+: )(?:["'].*["']|["'].*)""")
 """The fragment that a database quotes in a syntax error, often up to the statement's end."""
 
 _QUOTED = re.compile(r"""(?<!\w)["'](?:.*["'](?!\w)|.*?(?= \(SQLSTATE \w{5}\)|$))""")
@@ -100,14 +100,14 @@ _FREE_TEXT = re.compile(
 )
 """Quotations without marks: a procedure's own message, and LDAP, InfluxDB and Redis errors."""
 
-_RUN = re.compile(r"[A-Za-z0-9-]{8,}")
+_TOKEN_LIKE_TEXT = re.compile(r"[A-Za-z0-9-]{8,}")
 _ADDRESS_OR_CODE = re.compile(r"\W*(?:[a-z0-9.-]+:\d{2,5}|ORA-\d+)\W*")
 _SHORTEST_PASSWORD = 12
 
 
 def mask_database_text(text: str) -> str:
     """Mask the database's message within a line, if there is one: see ``mask_statement``."""
-    text = _FREE_TEXT.sub(MASK, _NEAR.sub(rf"\1{MASK}", text))
+    text = _FREE_TEXT.sub(MASK, _SYNTAX_ERROR_FRAGMENT.sub(rf"\1{MASK}", text))
     if start := _DATABASE_MESSAGE.search(text):
         text = text[: start.end()] + mask_statement(text[start.end() :])
     return _URL_PASSWORD.sub(rf"\1{MASK}@", text)
@@ -126,7 +126,7 @@ def mask_statement(text: str) -> str:
 def _looks_generated(word: str) -> bool:
     if _ADDRESS_OR_CODE.fullmatch(word):
         return False
-    if any(_has_all(run, "[A-Za-z]", r"\d") for run in _RUN.findall(word)):
+    if any(_has_all(run, "[A-Za-z]", r"\d") for run in _TOKEN_LIKE_TEXT.findall(word)):
         return True
     # A password policy may mix in other characters.
     return len(word) >= _SHORTEST_PASSWORD and _has_all(word, "[A-Z]", "[a-z]", r"\d")
@@ -138,7 +138,7 @@ def _has_all(text: str, *patterns: str) -> bool:
 
 # --- answers to a request that contains a value ---------------------------------------------------
 
-_PIECE = 8
+_MIN_REPEATED_LENGTH = 8
 """The number of consecutive matching characters that counts as a repeat of a value."""
 
 _LONGEST_ANSWER = 2000
@@ -149,14 +149,15 @@ def mask_values(text: str, values: Iterable[str]) -> str:
     shown = text[:_LONGEST_ANSWER]
     masked: set[int] = set()
     for value in filter(None, values):
-        if len(value) < _PIECE:  # match whole words only, since it may occur inside others
+        # match whole words only, since it may occur inside others
+        if len(value) < _MIN_REPEATED_LENGTH:
             for word in re.finditer(rf"(?<!\w){re.escape(value)}(?!\w)", text):
                 masked.update(range(*word.span()))
             continue
         for start in range(len(shown)):
-            piece = text[start : start + _PIECE]
-            if len(piece) == _PIECE and piece in value:
-                masked.update(range(start, start + _PIECE))
+            piece = text[start : start + _MIN_REPEATED_LENGTH]
+            if len(piece) == _MIN_REPEATED_LENGTH and piece in value:
+                masked.update(range(start, start + _MIN_REPEATED_LENGTH))
     parts = []
     for index, character in enumerate(shown):
         if index not in masked:

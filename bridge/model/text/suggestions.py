@@ -8,20 +8,27 @@ from collections.abc import Iterable
 from functools import lru_cache
 
 
-def respelt(name: str, names: Iterable[str]) -> str:
+def same_name_respelled(name: str, names: Iterable[str]) -> str:
     """Return the known name that differs only in case and separators; empty if there is none."""
     return next((candidate for candidate in names if _letters(candidate) == _letters(name)), "")
 
 
-def nearest(name: str, names: Iterable[str]) -> str:
+def closest_name(name: str, names: Iterable[str]) -> str:
     """Return the most similar known name; empty if none is close."""
     return _nearest(name, tuple(names))
 
 
 @lru_cache(maxsize=512)
 def _nearest(name: str, names: tuple[str, ...]) -> str:
-    return respelt(name, names) or next(iter(difflib.get_close_matches(name, names, n=1)), "")
+    return same_name_respelled(name, names) or next(
+        iter(difflib.get_close_matches(name, names, n=1)), ""
+    )
 
 
 def _letters(name: str) -> str:
     return re.sub(r"[\s_.-]+", "", name).casefold()
+
+
+# Former names, which are released.
+respelt = same_name_respelled
+nearest = closest_name

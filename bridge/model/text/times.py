@@ -6,12 +6,12 @@ import re
 from datetime import UTC, datetime
 from functools import lru_cache
 
-_INSTANT = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)")
+_RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)")
 
 
 # Each rotation brings new times, so this cache always fills up: 0.25 MiB for each 1,000 entries.
 @lru_cache(maxsize=2048)
-def instant(text: str) -> int:
+def parse_nanoseconds(text: str) -> int:
     """Parse an RFC 3339 time into nanoseconds since the epoch.
 
     The strings do not sort chronologically, because Vault and the engine drop trailing zeros from
@@ -20,7 +20,7 @@ def instant(text: str) -> int:
     Raises:
         ValueError: The text is not an RFC 3339 time.
     """
-    match = _INSTANT.fullmatch(text)
+    match = _RFC_3339.fullmatch(text)
     if match is None:
         raise ValueError(f"not an RFC 3339 time: {text!r}")
     whole, fraction, zone = match.groups()
@@ -28,21 +28,21 @@ def instant(text: str) -> int:
     return int(seconds) * 1_000_000_000 + int((fraction or "0").ljust(9, "0"))
 
 
-def moment(text: str, otherwise: float = 0.0) -> float:
+def parse_seconds(text: str, otherwise: float = 0.0) -> float:
     """Parse a label's RFC 3339 time into seconds since the epoch.
 
     Args:
         otherwise: The result for an empty or damaged time.
     """
     try:
-        return instant(text) / 1e9
+        return parse_nanoseconds(text) / 1e9
     except ValueError:
         return otherwise
 
 
-def known_moment(text: str) -> float | None:
+def parse_seconds_or_none(text: str) -> float | None:
     """Parse a label's time into seconds since the epoch; None if it is empty or damaged."""
-    return moment(text) or None
+    return parse_seconds(text) or None
 
 
 def timestamp(seconds: float) -> str:
@@ -59,7 +59,7 @@ def exact_timestamp(seconds: float) -> str:
 UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 
 
-def largest_unit(seconds: float) -> str:
+def rounded_duration_text(seconds: float) -> str:
     """Format a duration, rounded down to its largest unit: ``3m``, ``12d``."""
     seconds = max(0.0, seconds)
     unit = next((u for u in ("d", "h", "m") if seconds >= UNITS[u]), "s")
@@ -74,3 +74,10 @@ def duration_text(seconds: float) -> str:
     fits = (u for u, least in units if not seconds % UNITS[u] and seconds >= least * UNITS[u])
     unit = next(fits, "s")
     return f"{seconds / UNITS[unit]:g}{unit}"
+
+
+# Former names, which are released.
+instant = parse_nanoseconds
+moment = parse_seconds
+known_moment = parse_seconds_or_none
+largest_unit = rounded_duration_text

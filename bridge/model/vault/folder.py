@@ -30,7 +30,7 @@ class Folder:
         return f"{path} (namespace {self.namespace})" if self.namespace else path
 
 
-class Apart(StrEnum):
+class UnbatchedReason(StrEnum):
     """The reason why a folder's sources are read one by one."""
 
     NOT_OFFERED = "Vault does not list them whole, as only OpenBao does"
@@ -40,7 +40,7 @@ class Apart(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class CachedResponse:
     """A cached response from an earlier poll, so that an equal one need not be parsed again.
 
     Attributes:
@@ -57,7 +57,7 @@ class Page:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Unit:
+class ReadUnit:
     """A batch of sources that are read together, sorted by name, or a single source.
 
     Attributes:
@@ -67,10 +67,16 @@ class Unit:
 
     sources: tuple[Source, ...]
     folder: Folder | None = None
-    pages: dict[str, Page] = field(default_factory=dict, repr=False)
+    pages: dict[str, CachedResponse] = field(default_factory=dict, repr=False)
 
     def __iter__(self) -> Iterator[Source]:
         return iter(self.sources)
 
     def __len__(self) -> int:
         return len(self.sources)
+
+
+# Former names, which are released.
+Apart = UnbatchedReason
+Page = CachedResponse
+Unit = ReadUnit

@@ -24,15 +24,19 @@ class Throttle:
         self._gap, self._since = 0.0, -inf
         self._last_path = ""
 
-    def gap(self, now: float) -> float:
+    def min_poll_gap(self, now: float) -> float:
         """Return the fewest seconds between two polls."""
         return float(self._gap * 0.5 ** ((now - self._since) / HALF_LIFE))
 
-    def sent(self, now: float) -> None:
+    gap = min_poll_gap  # released name
+
+    def record_poll(self, now: float) -> None:
         """Record that a poll was sent."""
         self._sent.append(now)
 
-    def refused(self, api_paths: Iterable[str], now: float) -> bool:
+    sent = record_poll  # released name
+
+    def record_rate_limit(self, api_paths: Iterable[str], now: float) -> bool:
         """Record the API paths that were answered with 429; return whether polling slows down.
 
         Requests that were in flight together count once. So do repeated refusals of one path, which
@@ -42,7 +46,9 @@ class Throttle:
         for api_path in api_paths:
             if now - self._since >= (HALF_LIFE if api_path == self._last_path else PAUSE):
                 actual = (now - self._sent[0]) / len(self._sent) if self._sent else 0.0
-                self._gap = min(2 * max(actual, self.gap(now)), LONGEST_GAP)
+                self._gap = min(2 * max(actual, self.min_poll_gap(now)), LONGEST_GAP)
                 self._since, slowed = now, True
             self._last_path = api_path
         return slowed
+
+    refused = record_rate_limit  # released name

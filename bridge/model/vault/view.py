@@ -40,13 +40,13 @@ class Unusable(Unreadable):
     steps: Steps = field(default=(), kw_only=True)
 
 
-NOT_YET = Unreadable(Reason.LOOKING_AGAIN, "Vault has yet to be asked for it")
-NOT_ASKED = Unreadable(
+NOT_READ_YET = Unreadable(Reason.LOOKING_AGAIN, "Vault has yet to be asked for it")
+NOT_QUERIED = Unreadable(
     Reason.VAULT_UNREACHABLE, "unknown, since Vault was not asked: run `status --vault`"
 )
 
 
-def version_of(why: Unreadable) -> int | None:
+def unusable_version_number(why: Unreadable) -> int | None:
     """Return the number of the unusable version; None if it is unknown."""
     return why.version if isinstance(why, Unusable) else None
 
@@ -56,10 +56,10 @@ def steps_of(why: Unreadable) -> Steps:
     return why.steps if isinstance(why, Unusable) else ()
 
 
-EVERYTHING = ""
-"""The key in ``Seen`` for an error that affects all secrets."""
+ALL_SECRETS = ""
+"""The key in ``VaultErrors`` for an error that affects all secrets."""
 
-Seen = Mapping[str, Unreadable]
+VaultErrors = Mapping[str, Unreadable]
 """Vault errors by secret name: why the secret's current version cannot be used."""
 
 
@@ -91,8 +91,8 @@ class VaultView:
     generations: Mapping[str, GenerationView] = field(default_factory=dict)
     inferred: bool = False
     asked: Mapping[Source, float] = field(default_factory=dict)
-    unmet: Seen = field(default_factory=dict)
-    unusable: Seen = field(default_factory=dict)
+    unmet: VaultErrors = field(default_factory=dict)
+    unusable: VaultErrors = field(default_factory=dict)
     triggered: str = ""
     former_roles: Mapping[Source, Document | Unreadable] = field(default_factory=dict)
 
@@ -100,7 +100,7 @@ class VaultView:
         """Return the view with these roles moved from ``paths`` to ``former_roles``."""
         if not roles:
             return self
-        former = {role: self.at(role) for role in roles}
+        former = {role: self.result_for(role) for role in roles}
         paths = {source: answer for source, answer in self.paths.items() if source not in former}
         return replace(self, paths=paths, former_roles=former)
 
@@ -108,16 +108,20 @@ class VaultView:
         """Return the result for a role, configured or not; None if it is not watched."""
         return self.paths.get(source) or self.former_roles.get(source)
 
-    def at(self, source: Source) -> Document | Unreadable:
-        """Return the result for a path or role; ``NOT_YET`` if it was never queried."""
-        return self.paths.get(source, NOT_YET)
+    def result_for(self, source: Source) -> Document | Unreadable:
+        """Return the result for a path or role; ``NOT_READ_YET`` if it was never queried."""
+        return self.paths.get(source, NOT_READ_YET)
 
-    def asked_at(self, source: Source) -> float:
+    at = result_for  # released name
+
+    def queried_at(self, source: Source) -> float:
         """Return when a path or role was queried, seconds since the epoch."""
         return self.asked.get(source, self.as_of)
 
+    asked_at = queried_at  # released name
+
     @property
-    def unreachable(self) -> str:
+    def unreachable_message(self) -> str:
         """The error if no path could be read because Vault does not answer; else empty."""
         errors = [
             document.message
@@ -126,6 +130,8 @@ class VaultView:
         ]
         return errors[0] if errors and len(errors) == len(self.paths) else ""
 
+    unreachable = unreachable_message  # released name
+
     @property
     def login_refused(self) -> bool:
         """Whether Vault is reachable but refuses the login."""
@@ -133,3 +139,7 @@ class VaultView:
             isinstance(document, Unreadable) and document.reason == Reason.LOGIN_REFUSED
             for document in self.paths.values()
         )
+
+
+# Former names, which are released.
+version_of = unusable_version_number

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 
 
 class Deletion(StrEnum):
@@ -87,9 +87,11 @@ class Unreadable:
     retry_after: float = 0.0
 
     @property
-    def away(self) -> bool:
+    def is_vault_unavailable(self) -> bool:
         """Whether Vault is unavailable or was not yet queried, so the path's state is unknown."""
         return self.reason in _NOT_QUERIED
+
+    away = is_vault_unavailable  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +101,7 @@ class RoleDocument:
     Attributes:
         default_ttl: A lease's lifetime when it is issued, and after each renewal.
         max_ttl: A lease's maximum lifetime, including all renewals.
-        user_place: For a database role: its ``UserPlace``, as in the label; otherwise empty.
+        user_place: For a database role: its ``UserLocation``, as in the label; otherwise empty.
     """
 
     default_ttl: float
@@ -191,9 +193,11 @@ class Life:
     renewable: bool = True
     revoked_issuer: str = ""
 
-    def moved(self, by: float) -> Life:
+    def shifted(self, by: float) -> Life:
         """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
         return replace(self, started=self.started + by, ends=self.ends + by)
+
+    moved = shifted  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,9 +215,11 @@ class Unknown:
     ends: float = 0.0
 
     @property
-    def away(self) -> bool:
+    def is_vault_unavailable(self) -> bool:
         """Whether Vault could not be reached."""
         return self.reason == Reason.VAULT_UNREACHABLE
+
+    away = is_vault_unavailable  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,6 +248,6 @@ class CredentialState:
     revoked_issuer: str = field(default="", kw_only=True)
 
 
-_NOT_QUERIED = VAULT_AWAY | {Reason.LOOKING_AGAIN}
+_NOT_QUERIED = VAULT_UNAVAILABLE | {Reason.LOOKING_AGAIN}
 
 Document = KvDocument | RoleDocument | StaticDocument | IssuerDocument | PathList

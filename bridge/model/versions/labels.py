@@ -12,13 +12,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from bridge.errors import NOT_UNDERSTOOD
+from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.source import Identity, Source, source_from
 
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"
 LAYOUT = f"{PREFIX}layout"
-OWN_LAYOUT = 3
+NEWEST_KNOWN_LAYOUT = 3
 """The newest label layout that this bridge understands. It writes the oldest that suffices.
 
 Increase it if an older bridge would misread newer labels and act on them. Labels that an older
@@ -30,14 +30,14 @@ UNCONFIRMED = f"{PREFIX}unconfirmed"
 SHAPE = f"{PREFIX}shape"
 REMADE = f"{PREFIX}remade"
 ADOPTED = f"{PREFIX}adopted"
-ASIDE = f"{PREFIX}aside"
+QUARANTINE = f"{PREFIX}aside"
 UNUSED = f"{PREFIX}unused"
 RETIRED = f"{PREFIX}retired"
 DELETION = f"{PREFIX}deletion"
 ALLOWED = f"{PREFIX}allowed"
-SAME = f"{PREFIX}same"
-ALIKE = f"{PREFIX}alike"
-SINCE = f"{PREFIX}since"
+SAME_BYTES = f"{PREFIX}same"
+SAME_BUT_FOR_NEWLINE = f"{PREFIX}alike"
+CONTENT_ORIGIN = f"{PREFIX}since"
 REPLACES = f"{PREFIX}replaces"
 HAND_MADE = f"{PREFIX}hand_made"
 UNCHANGED = f"{PREFIX}unchanged"
@@ -49,10 +49,10 @@ ALIAS_OF = f"{PREFIX}alias_of"
 ALIAS_FILE = f"{PREFIX}alias_file"
 ALIASED = f"{PREFIX}aliased"
 COPY = f"{PREFIX}copy."
-OTHERS = f"{PREFIX}others."
+FOREIGN_LABELS = f"{PREFIX}others."
 SOURCE = f"{PREFIX}source"
 FILES_OF = f"{PREFIX}files_of"
-ASKED = f"{PREFIX}asked"
+OPERATOR_REQUEST = f"{PREFIX}asked"
 ROLLBACK = f"{PREFIX}rollback"
 REQUESTED = f"{PREFIX}requested"
 REQUESTS_AFTER = f"{PREFIX}requests_after"
@@ -67,16 +67,16 @@ WAS_UP = f"{PREFIX}was_up."
 NO_TASK = f"{PREFIX}no_task."
 UPTIME = f"{PREFIX}uptime."
 REFUSED = f"{PREFIX}refused."
-TROUBLE = f"{PREFIX}trouble."
+REFUSED_WRITE = f"{PREFIX}trouble."
 LEASE = f"{PREFIX}lease"
 ACCESSOR = f"{PREFIX}accessor"
 ROLE = f"{PREFIX}role"
 USER = f"{PREFIX}user"
 RETIRING = f"{PREFIX}retiring"
-ENDED = f"{PREFIX}ended"
+EXPIRED_OR_REVOKED = f"{PREFIX}ended"
 DEAD = f"{PREFIX}dead"
-AT_ONCE = f"{PREFIX}at_once"
-END_ASKED = f"{PREFIX}end_asked"
+REVOKE_AT_ONCE = f"{PREFIX}at_once"
+REVOCATION_REQUESTED = f"{PREFIX}end_asked"
 TRIES = f"{PREFIX}tries"
 VANISHED = f"{PREFIX}vanished"
 CRASHES = f"{PREFIX}crashes"
@@ -101,18 +101,18 @@ class NewerLayout(ValueError):
     """A Docker secret of this instance has a label layout that this bridge does not understand."""
 
 
-def must_know_layout(labels: Mapping[str, str], instance: str) -> None:
+def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
     """Check the layout of a Docker secret's labels, if they belong to this instance.
 
     Raises:
-        NewerLayout: The layout is newer than ``OWN_LAYOUT``, or is not a number.
+        NewerLayout: The layout is newer than ``NEWEST_KNOWN_LAYOUT``, or is not a number.
     """
     layout = labels.get(LAYOUT, "1")
-    is_supported = layout.isascii() and layout.isdigit() and int(layout) <= OWN_LAYOUT
+    is_supported = layout.isascii() and layout.isdigit() and int(layout) <= NEWEST_KNOWN_LAYOUT
     if labels.get(INSTANCE) == instance and not is_supported:
         raise NewerLayout(
             f"its labels are of layout {layout[:9]}, written by a newer bridge, and this one knows"
-            f" {OWN_LAYOUT}: update it"
+            f" {NEWEST_KNOWN_LAYOUT}: update it"
         )
 
 
@@ -159,7 +159,7 @@ def labels_of(instance: str, name: str, identity: Identity) -> dict[str, str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class VersionOrigin:
     """The instance, secret and Vault version that a Docker secret belongs to."""
 
     instance: str
@@ -167,7 +167,7 @@ class Origin:
     identity: Identity
 
 
-def origin_of(labels: Mapping[str, str]) -> Origin | None:
+def origin_of(labels: Mapping[str, str]) -> VersionOrigin | None:
     """Parse the output of ``labels_of``; return None if a label is missing or damaged."""
     try:
         identity = Identity(
@@ -177,8 +177,8 @@ def origin_of(labels: Mapping[str, str]) -> Origin | None:
             labels[f"{PREFIX}created"],
         )
         _ = identity.order  # raises if a timestamp is malformed
-        return Origin(labels[f"{PREFIX}instance"], labels[f"{PREFIX}secret"], identity)
-    except NOT_UNDERSTOOD:
+        return VersionOrigin(labels[f"{PREFIX}instance"], labels[f"{PREFIX}secret"], identity)
+    except PARSE_ERRORS:
         return None
 
 
@@ -197,7 +197,7 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
 
 
 _BY_SERVICE = (
-    f"{ASIDE}.",
+    f"{QUARANTINE}.",
     ROLL,
     BLOCKED,
     SEALED,
@@ -208,3 +208,8 @@ _BY_SERVICE = (
     RESTARTS,
     UPTIME,
 )
+
+
+# Former names, which are released.
+must_know_layout = require_known_layout
+Origin = VersionOrigin

@@ -8,7 +8,7 @@ from base64 import b32encode
 from functools import lru_cache
 
 from bridge.model.versions.labels import PREFIX, source_label
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 
 _MAX_DOCKER_NAME = 64
 """Docker's limit on the length of a secret or config name."""
@@ -43,7 +43,7 @@ def name_of_file(secret: str, file: str) -> str:
     return f"{secret}_{file}" if file else secret
 
 
-def names_of(name: str, identity: Identity, remade: int = 0) -> tuple[str, ...]:
+def candidate_docker_names(name: str, identity: Identity, remade: int = 0) -> tuple[str, ...]:
     """Return the candidate names for a version's Docker secret, in order of preference.
 
     The first is ``db_password_v7``, followed by names like ``db_password_v7_k3qz`` in case
@@ -66,7 +66,7 @@ def names_of(name: str, identity: Identity, remade: int = 0) -> tuple[str, ...]:
 
 
 def is_version_name(name: str, docker_name: str) -> bool:
-    """Return whether a Docker secret has one of the names that ``names_of`` gives to ``name``."""
+    """Return whether a Docker secret has one of the ``candidate_docker_names`` of ``name``."""
     pattern = rf"{re.escape(name)}_v[0-9]+(_[a-z2-7]{{1,{_SUFFIX_LENGTH}}})?"
     return re.fullmatch(pattern, docker_name) is not None
 
@@ -79,11 +79,11 @@ def suffix_of(*parts: str) -> str:
 
 def is_hand_made(name: str, docker_name: str) -> bool:
     """Return whether a Docker secret is called ``name`` or ``name_vN``, as in manual rotation."""
-    return name in names_by_hand(docker_name)
+    return name in hand_made_base_names(docker_name)
 
 
 @lru_cache(maxsize=16_384)
-def names_by_hand(docker_name: str) -> tuple[str, ...]:
+def hand_made_base_names(docker_name: str) -> tuple[str, ...]:
     """Return the secret names of which a Docker secret may be a manually rotated version.
 
     These are its full name and, if it ends in ``_vN``, its name without that.
@@ -97,7 +97,7 @@ def state_config_name(instance: str) -> str:
     return f"{PREFIX}{instance}.state"
 
 
-def rotation_of(instance: str, secret: str, identity: Identity) -> str:
+def rotation_name(instance: str, secret: str, identity: Identity) -> str:
     """Return the name of the rotation to a version, as in ``shop_db@7-k3qz``.
 
     A rotation is the delivery of one version of one secret from Vault to every service. Its name is
@@ -114,5 +114,11 @@ def rotation_of(instance: str, secret: str, identity: Identity) -> str:
         secret: The secret's name in the configuration.
     """
     parts = [instance, source_label(identity.source), identity.path_created]
-    parts += [] if identity.path_created == ONE_LIFE else [identity.created]
+    parts += [] if identity.path_created == ROLE_PATH_CREATED else [identity.created]
     return f"{secret}@{identity.version}-{suffix_of(*parts)}"
+
+
+# Former names, which are released.
+names_of = candidate_docker_names
+names_by_hand = hand_made_base_names
+rotation_of = rotation_name

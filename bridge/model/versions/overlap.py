@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class LiveVersions:
     """The versions that are live after an event, and the one that the event rolls out, if any.
 
     Attributes:
@@ -22,7 +22,7 @@ class Step:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Window:
+class Overlap:
     """An overlap: a period in which several versions were in use, in seconds since the epoch.
 
     Unrelated to ``configuration.window.Window``, a maintenance window.
@@ -39,9 +39,9 @@ class Window:
     left: frozenset[int] = frozenset()
 
 
-def windows(steps: Iterable[Step]) -> Iterator[Window]:
+def overlaps(steps: Iterable[LiveVersions]) -> Iterator[Overlap]:
     """Yield the overlaps. The rollout of a newer version closes one and starts the next."""
-    window: Window | None = None
+    window: Overlap | None = None
     versions = set[int]()
     for step in steps:
         if len(step.versions) > 1:
@@ -49,9 +49,15 @@ def windows(steps: Iterable[Step]) -> Iterator[Window]:
                 yield replace(window, end=step.at)
                 window, versions = None, set()
             versions |= step.versions
-            window = window or Window(rotation=step.rotation, begin=step.began or step.at)
+            window = window or Overlap(rotation=step.rotation, begin=step.began or step.at)
         elif window:
             yield replace(window, end=step.at, left=frozenset(versions - step.versions))
             window, versions = None, set()
     if window:
         yield window
+
+
+# Former names, which are released.
+Step = LiveVersions
+Window = Overlap
+windows = overlaps

@@ -20,7 +20,7 @@ from functools import total_ordering
 from typing import Any, ClassVar, Protocol
 
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import CredentialState, Deletion, Document, Unreadable
 
 _KINDS: list[type[Source]] = []
@@ -31,7 +31,7 @@ def _qualified_name(kind: type[Source]) -> tuple[str, str]:
     return kind.__module__, kind.__qualname__
 
 
-class Ending(StrEnum):
+class InvalidatedBy(StrEnum):
     """The way in which a credential becomes invalid. The value is its type in the status."""
 
     LEASE = "lease"
@@ -99,7 +99,7 @@ class Source(ABC):
     """Whether its credentials carry their own expiry, as certificates do."""
 
     layout: ClassVar[int] = 1
-    """The label layout that its Docker secrets need: see ``OWN_LAYOUT``."""
+    """The label layout that its Docker secrets need: see ``NEWEST_KNOWN_LAYOUT``."""
 
     paired_fields: ClassVar[frozenset[str] | None] = frozenset()
     """The fields that work only together with the same credential's; None if any may."""
@@ -189,16 +189,16 @@ class Source(ABC):
     # --- the credential behind a version ----------------------------------------------------------
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> InvalidatedBy:
         """The way its credentials become invalid."""
         if self.has_fixed_expiry:
-            return Ending.EXPIRY
-        return Ending.LEASE if self.has_lease else Ending.ROTATION
+            return InvalidatedBy.EXPIRY
+        return InvalidatedBy.LEASE if self.has_lease else InvalidatedBy.ROTATION
 
     @property
     def is_issued_once(self) -> bool:
         """Whether Vault returns a generation's value only once."""
-        return self.leased and self.ending != Ending.ROTATION
+        return self.leased and self.ending != InvalidatedBy.ROTATION
 
     @property
     def revokes(self) -> bool:
@@ -349,10 +349,10 @@ class Identity:
     therefore does not identify content (I12). Identities are ordered by life, then by number.
 
     Attributes:
-        path_created: Vault's ``created_time`` of the path, verbatim. ``ONE_LIFE`` for a generation,
-            since generation numbers never restart.
-        version: The KV v2 version number or the generation number; ``BY_HAND`` for an adopted
-            Docker secret that equals no Vault version.
+        path_created: Vault's ``created_time`` of the path, verbatim. ``ROLE_PATH_CREATED`` for a
+            generation, since generation numbers never restart.
+        version: The KV v2 version number or the generation number; ``HAND_MADE_VERSION`` for an
+            adopted Docker secret that equals no Vault version.
         created: Vault's ``created_time`` of the version, verbatim. For a generation: the
             ``issue_time`` of its lease, or the ``last_vault_rotation`` of its static role.
     """
@@ -366,24 +366,26 @@ class Identity:
         return self.order < other.order
 
     @property
-    def by_hand(self) -> bool:
+    def is_hand_made(self) -> bool:
         """Whether the content is hand-made and not in Vault, so the swarm has the only copy."""
-        return self.version == BY_HAND
+        return self.version == HAND_MADE_VERSION
+
+    by_hand = is_hand_made  # released name
 
     @property
     def order(self) -> tuple[int, int, int]:
         """The sort key. It includes ``created``, since a restored Vault may reuse a number."""
-        return instant(self.path_created), self.version, instant(self.created)
+        return parse_nanoseconds(self.path_created), self.version, parse_nanoseconds(self.created)
 
 
-ONE_LIFE = "1970-01-01T00:00:00Z"
+ROLE_PATH_CREATED = "1970-01-01T00:00:00Z"
 """The ``path_created`` of every generation: a role has one life."""
 
-BY_HAND = 0
+HAND_MADE_VERSION = 0
 """The version number of hand-made content. Vault and the bridge count from 1."""
 
 
-def made_by_hand(source: Source, created: float) -> Identity:
+def hand_made_identity(source: Source, created: float) -> Identity:
     """Return the identity of an adopted Docker secret that equals no Vault version.
 
     It sorts before every version of its source. Hand-made secrets sort by creation time.
@@ -392,4 +394,10 @@ def made_by_hand(source: Source, created: float) -> Identity:
         created: When the engine created it, seconds since the epoch.
     """
     exact = datetime.fromtimestamp(created, UTC).isoformat(timespec="microseconds")
-    return Identity(source, ONE_LIFE, BY_HAND, exact.replace("+00:00", "Z"))
+    return Identity(source, ROLE_PATH_CREATED, HAND_MADE_VERSION, exact.replace("+00:00", "Z"))
+
+
+# Former names, which are released.
+Ending = InvalidatedBy
+ONE_LIFE = ROLE_PATH_CREATED
+made_by_hand = hand_made_identity

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import lru_cache
 
-from bridge.model.versions.source import BY_HAND
+from bridge.model.versions.source import HAND_MADE_VERSION
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class VersionName:
     @property
     def note(self) -> str | None:
         """The number in words, if there is one and ``short`` does not give it."""
-        if self.docker_name is None or self.number == BY_HAND:
+        if self.docker_name is None or self.number == HAND_MADE_VERSION:
             return None
         if self.is_generation:
             return f"generation {self.number}"
@@ -43,7 +43,7 @@ class VersionName:
     def __str__(self) -> str:
         return f"{self.short} ({self.note})" if self.note else self.short
 
-    def spelled(self, word: str = "version") -> str:
+    def with_version_word(self, word: str = "version") -> str:
         """Return the name for a text that writes ``version 7`` instead of ``v7``."""
         return str(self) if self.docker_name else f"{word} {self.number}".lstrip()
 
@@ -63,7 +63,7 @@ def name_version(
     """
     ending = f"_v{number}"
     is_plain = docker_name.endswith(ending) if has_files else docker_name == secret + ending
-    if is_plain and number != BY_HAND:
+    if is_plain and number != HAND_MADE_VERSION:
         return _plain(number)
     return VersionName(number, docker_name, is_generation)
 

@@ -9,7 +9,7 @@ a service in a crash loop that awaits a new value.
 Events are only hints: the engine forgets them when it restarts, and may lose some when the managers
 elect another leader. So the whole swarm is read again
 
-1. every ``WHOLE`` seconds,
+1. every ``FULL_READ_INTERVAL`` seconds,
 2. after the event stream was reopened; without a stream, every read is a full one,
 3. after a service was removed, whose tasks may still run, or a node changed, since that affects how
    its tasks count,
@@ -30,23 +30,26 @@ from math import ceil, inf
 from typing import Any
 
 from bridge.model.configuration.desired import Rollout
-from bridge.model.swarm.by_version import by_version
-from bridge.model.swarm.service import LATELY, MOVING, Service, Task
+from bridge.model.swarm.by_version import with_version_ids
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.service_kinds import with_kinds
-from bridge.model.swarm.task_history import Expected, TaskHistory, TaskOutcome
+from bridge.model.swarm.task_history import ExitExpectation, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.by_group import DerivedView
+from bridge.observe.swarm.derived_view import DerivedView
 
-WHOLE = 60.0
+FULL_READ_INTERVAL = 60.0
 """Seconds between two full reads."""
 
 RECENT, RECENT_AT_MOST = 3.0, 15.0
-"""Seconds between reads of services that may fail soon: per ``MOST_SERVICES``, and at most."""
+"""Seconds between reads of services that may fail soon.
 
-MOST_SERVICES = 50
-MOST_SECRETS = 10
+The first applies per ``MAX_SERVICES_READ_BY_ID`` services, and the second is the maximum.
+"""
+
+MAX_SERVICES_READ_BY_ID = 50
+MAX_SECRETS_READ_BY_ID = 10
 """Objects that are always requested by their ids: services in one request, Docker secrets in one
 each."""
 
@@ -57,7 +60,7 @@ Event = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class Seen:
+class SwarmObservation:
     """One observation of the swarm, with the data that a partial read needs to update it.
 
     Attributes:
@@ -79,11 +82,11 @@ class Seen:
     @cached_property
     def by_version(self) -> SwarmView:
         """The view that decisions are made on."""
-        return with_kinds(by_version(self.view), self.rollout)
+        return with_kinds(with_version_ids(self.view), self.rollout)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Again:
+class ObjectsToRefresh:
     """The objects that a partial read refreshes; if there are none, no request is sent.
 
     Attributes:
@@ -109,7 +112,7 @@ class _Outdated:
     config: bool = False
     nodes: bool = False
 
-    def take(self, event: Event, instance: str) -> None:
+    def invalidate_from_event(self, event: Event, instance: str) -> None:
         """Invalidate the object that an event names, or everything if it is not understood."""
         try:
             kind, action, actor = event["Type"], event["Action"], event["Actor"]
@@ -127,10 +130,10 @@ class _Outdated:
             case _:
                 self.everything = True
 
-    def limit_to(self, view: SwarmView) -> None:
+    def prefer_full_read_if_cheaper(self, view: SwarmView) -> None:
         """Invalidate everything instead, if a full read of this swarm is cheaper."""
-        most_services = max(MOST_SERVICES, SHARE_OF_SERVICES * len(view.services))
-        most_secrets = max(MOST_SECRETS, SHARE_OF_SECRETS * len(view.secrets))
+        most_services = max(MAX_SERVICES_READ_BY_ID, SHARE_OF_SERVICES * len(view.services))
+        most_secrets = max(MAX_SECRETS_READ_BY_ID, SHARE_OF_SECRETS * len(view.secrets))
         if (
             self.everything
             or len(self.services) > most_services
@@ -154,7 +157,7 @@ class SwarmCache:
     def __init__(self, instance: str) -> None:
         self._instance = instance
         self._lock = threading.Lock()
-        self._observation: Seen | None = None
+        self._observation: SwarmObservation | None = None
         self._derived = DerivedView()
         self._full_read_at = 0.0
         self._moving: frozenset[str] = frozenset()
@@ -178,9 +181,9 @@ class SwarmCache:
     def heard(self, event: Event) -> None:
         """Invalidate the object that an event names."""
         with self._lock:
-            self._outdated.take(event, self._instance)
+            self._outdated.invalidate_from_event(event, self._instance)
             # A standby receives events for weeks without a read, so the sets must not grow.
-            self._outdated.limit_to(self.view)
+            self._outdated.prefer_full_read_if_cheaper(self.view)
 
     # --- called by the cycle's thread -------------------------------------------------------------
 
@@ -190,21 +193,25 @@ class SwarmCache:
         return self._derived.view
 
     @property
-    def has_moving_services(self) -> bool:
+    def has_services_to_poll(self) -> bool:
         """Whether a service of this bridge is being updated, is on trial or lacks tasks."""
         return bool(self._moving)
 
     @property
-    def due(self) -> float:
+    def next_poll_at(self) -> float:
         """The time to read the services that may fail soon; infinity if there are none."""
         if not self._recent:
             return inf
-        batches = ceil(len(self._recent) / MOST_SERVICES)
+        batches = ceil(len(self._recent) / MAX_SERVICES_READ_BY_ID)
         return self._recent_at + min(RECENT * batches, RECENT_AT_MOST)
 
-    def forget(self) -> None:
+    due = next_poll_at  # released name
+
+    def invalidate_all(self) -> None:
         """Make the next read a full one."""
         self._observation = None
+
+    forget = invalidate_all  # released name
 
     def invalidate(
         self,
@@ -221,11 +228,13 @@ class SwarmCache:
             self._outdated.config |= config
             self._outdated.nodes |= nodes
 
-    def stop(self) -> None:
+    def disable(self) -> None:
         """Make every read a full one from now on."""
         self._stopped = True
 
-    def begin(self, now: float) -> tuple[Seen, Again] | None:
+    stop = disable  # released name
+
+    def begin_read(self, now: float) -> tuple[SwarmObservation, ObjectsToRefresh] | None:
         """Begin a read: return the latest observation and the objects to refresh in it.
 
         None means that a full read is needed. Unless ``keep`` follows, the next read is a full one.
@@ -239,50 +248,56 @@ class SwarmCache:
         observation, self._observation = self._observation, None
         if observation is None or outdated.everything or self._stopped or not listening:
             return None
-        if now >= self._full_read_at + WHOLE or observation.view.unread:
+        if now >= self._full_read_at + FULL_READ_INTERVAL or observation.view.unread:
             return None
         outdated.services |= self._moving
-        if now >= self.due:
+        if now >= self.next_poll_at:
             outdated.services |= self._recent
             self._recent_at = now
-        outdated.limit_to(observation.view)
+        outdated.prefer_full_read_if_cheaper(observation.view)
         if outdated.everything:
             return None
-        return observation, Again(
+        return observation, ObjectsToRefresh(
             services=frozenset(outdated.services),
             secrets=frozenset(outdated.secrets),
             config=outdated.config,
             nodes=outdated.nodes,
         )
 
-    def keep(self, observation: Seen, now: float | None = None) -> None:
+    begin = begin_read  # released name
+
+    def store(self, observation: SwarmObservation, now: float | None = None) -> None:
         """Store the observation of a finished read.
 
         Args:
             now: The time at which the read began, if it was a full one.
         """
-        ids, changed = self._derived.follow(observation.view, observation.rollout)
+        ids, changed = self._derived.update(observation.view, observation.rollout)
         self._observation = observation
-        self._moving = (self._moving - ids) | moving(changed, self._instance)
+        self._moving = (self._moving - ids) | services_to_poll(changed, self._instance)
         self._recent = (self._recent - ids) | _may_fail_soon(changed, self._instance)
         if now is not None:
             self._full_read_at = self._recent_at = now
             if self._recent:
                 self._recent = _may_fail_soon(self.view, self._instance)
 
+    keep = store  # released name
 
-def moving(view: SwarmView, instance: str) -> frozenset[str]:
+
+def services_to_poll(view: SwarmView, instance: str) -> frozenset[str]:
     """Return the ids of the services whose tasks must be polled, since no event reports tasks."""
-    own_ids = {version.id for version in view.mirrors if version.instance == instance}
+    own_ids = {version.id for version in view.versions if version.instance == instance}
     # This bridge has begun a rollout and has not recorded its completion.
-    rolled = {service.id for service in view.services if view.rolling_to(instance, service.id)}
+    rolled = {
+        service.id for service in view.services if view.versions_rolling_to(instance, service.id)
+    }
     # The service should run tasks on a version that is not good yet.
     proving = {
         service.id
         for version_id in own_ids
-        if not view.mirror_by_id[version_id].may_be_followed
+        if not view.version_by_id[version_id].is_rollout_complete
         for service in view.services_by_secret.get(version_id, ())
-        if service.desired_tasks and not service.reruns
+        if service.desired_tasks and not service.update_would_rerun
     }
     # The service has one of our versions, and the engine is updating it or its tasks are not as
     # desired. The engine starts and stops tasks without an event.
@@ -300,14 +315,14 @@ def moving(view: SwarmView, instance: str) -> frozenset[str]:
 def _awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
     """Return the ids of the services whose next try is due within seconds of a task's failure."""
     ids: set[str] = set()
-    for version in view.mirrors:
-        if version.quarantined and version in view.mirrors_of(instance, version.secret)[:1]:
+    for version in view.versions:
+        if version.quarantined and version in view.versions_of(instance, version.secret)[:1]:
             ids.update(filter(version.is_undecided_for, version.about))
     return ids & view.service_by_id.keys()
 
 
 def _may_fail_soon(view: SwarmView, instance: str) -> frozenset[str]:
-    return rotated_lately(view, instance) | _failing_on_former_versions(view, instance)
+    return recently_rotated_services(view, instance) | _failing_on_former_versions(view, instance)
 
 
 def _failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
@@ -316,51 +331,63 @@ def _failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
     They wait for no place while they are down, and each full read may miss those seconds.
     """
     ids = set()
-    for version in view.mirrors:
-        if version.instance != instance or version in view.mirrors_of(instance, version.secret)[:1]:
+    for version in view.versions:
+        if (
+            version.instance != instance
+            or version in view.versions_of(instance, version.secret)[:1]
+        ):
             continue
         for service in view.services_by_secret.get(version.id, ()):
             history = view.history_of(service)
             # A server's first exit with 0 is no failure for certain, but may begin a loop.
-            exits = history.ended([TaskOutcome.COMPLETED], after=view.as_of - LATELY)
-            has_stopped = history.expected == Expected.SERVER_BY_SPEC and any(exits)
-            if has_stopped or history.loop_to_report(view.as_of):
+            exits = history.tasks_with_outcome(
+                [TaskOutcome.COMPLETED], after=view.as_of - RECENT_FAILURE_SECONDS
+            )
+            has_stopped = history.expected == ExitExpectation.SERVER_BY_SPEC and any(exits)
+            if has_stopped or history.failure_loop_to_report(view.as_of):
                 ids.add(service.id)
     return ids
 
 
-def rotated_lately(view: SwarmView, instance: str) -> frozenset[str]:
-    """Return the ids of the services that got another version within ``LATELY`` seconds.
+def recently_rotated_services(view: SwarmView, instance: str) -> frozenset[str]:
+    """Return the ids of services that got another version within ``RECENT_FAILURE_SECONDS``.
 
     The time counts from when the version became good. A first version replaces no value.
     """
     rotated = set()
-    for version in view.mirrors:
+    for version in view.versions:
         if version.instance != instance:
             continue
-        if version.may_be_followed and view.as_of - moment(version.good) >= LATELY:
+        if (
+            version.is_rollout_complete
+            and view.as_of - parse_seconds(version.good) >= RECENT_FAILURE_SECONDS
+        ):
             continue
         # The former version may have been pruned already.
-        has_former = len(view.mirrors_of(instance, version.secret)) > 1
+        has_former = len(view.versions_of(instance, version.secret)) > 1
         has_former |= version.since is not None and version.since.rotated
         for service in view.services_by_secret.get(version.id, ()):
             replaced_a_file = not (service.previous or frozenset()) <= service.secret_ids
-            if service.desired_tasks and not service.reruns and (has_former or replaced_a_file):
+            if (
+                service.desired_tasks
+                and not service.update_would_rerun
+                and (has_former or replaced_a_file)
+            ):
                 rotated.add(service.id)
     return frozenset(rotated)
 
 
 def is_settled(service: Service, tasks: Iterable[Task]) -> bool:
     """Return whether the engine has nothing more to do for a service, as far as its tasks show."""
-    if service.torn or service.update in MOVING:
+    if service.torn or service.update in UPDATE_IN_PROGRESS:
         # It changed during the read, or is being updated.
         return False
-    if service.reruns:
+    if service.update_would_rerun:
         # Tasks of a job exit when they are done. Only one that is then updated needs watching.
-        return not service.scales_to_zero or TaskHistory.of(service, tasks).has_run_out()
+        return not service.scales_to_zero or TaskHistory.of(service, tasks).has_no_live_task()
     # The desired number of tasks must run, all with the Spec's secrets. Tasks on nodes that are
     # down report nothing, and do not count.
-    live = [task for task in tasks if task.live and not task.ghost]
+    live = [task for task in tasks if task.live and not task.is_stranded_on_lost_node]
     up_to_date = all(task.running and service.secret_ids <= task.secret_ids for task in live)
     return up_to_date and len(live) == service.desired_tasks
 
@@ -368,3 +395,10 @@ def is_settled(service: Service, tasks: Iterable[Task]) -> bool:
 def _referenced_ids(service: Service, tasks: Iterable[Task]) -> frozenset[str]:
     """Return the ids of the Docker secrets that a service and its unfinished tasks refer to."""
     return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))
+
+
+# Former names, which are released.
+Seen = SwarmObservation
+Again = ObjectsToRefresh
+moving = services_to_poll
+rotated_lately = recently_rotated_services

@@ -11,7 +11,7 @@ from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.leadership import lease_config_name
 from bridge.model.reporting.events import Event as Told
-from bridge.runtime.logs import logger, where
+from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.swarm import Swarm
 
@@ -29,7 +29,7 @@ def is_heartbeat(event: Event, instance: str) -> bool:
     return event.get("Type") == "config" and attributes.get("name") == name
 
 
-class Follower(Protocol):
+class EventHandler(Protocol):
     """Receives the events of the stream."""
 
     def opened(self) -> None:
@@ -42,7 +42,7 @@ class Follower(Protocol):
         """Handle one event."""
 
 
-class Listener:
+class EventListener:
     """Listens to the swarm's events in a background thread, which survives every error.
 
     Args:
@@ -57,12 +57,12 @@ class Listener:
         connect: Callable[[], Swarm],
         wakeup: Wakeup,
         is_relevant: Callable[[Event], bool],
-        follower: Follower | None = None,
+        follower: EventHandler | None = None,
     ) -> None:
         self._connect = connect
         self._wakeup = wakeup
         self._is_relevant = is_relevant
-        self._follower = follower
+        self._handler = follower
         self._finished = threading.Event()
         self._reported: type[Exception] | None = None
         self._log = logger()
@@ -93,30 +93,30 @@ class Listener:
         connection = self._connect()
         try:
             for event in connection.events():
-                self._notify_follower(event, first=not opened)
+                self._notify_handler(event, first=not opened)
                 opened, self._reported = True, None
                 if self._finished.is_set():
                     break
                 if self._is_relevant(event):
-                    self._wakeup.ring()
+                    self._wakeup.wake()
         except SwarmUnreachable:
             pass  # the next read of the swarm reports it
         except NotGranted as error:
             self._log_not_granted(error)
         finally:
-            if self._follower:
-                self._follower.closed()
+            if self._handler:
+                self._handler.closed()
             connection.close()
         return opened
 
-    def _notify_follower(self, event: Event, *, first: bool) -> None:
+    def _notify_handler(self, event: Event, *, first: bool) -> None:
         """Notify the follower; the first event signals an open stream, and may be empty."""
-        if self._follower is None:
+        if self._handler is None:
             return
         if first:
-            self._follower.opened()
+            self._handler.opened()
         if event:
-            self._follower.heard(event)
+            self._handler.heard(event)
 
     def _log_not_granted(self, error: NotGranted) -> None:
         """Log once that the bridge may not listen, which no read of the swarm would reveal."""
@@ -132,6 +132,11 @@ class Listener:
         if self._reported is not type(error):
             self._log.error(
                 Told.EVENTS_FAILED,
-                error=where(error),
+                error=describe_traceback(error),
             )
         self._reported = type(error)
+
+
+# Former names, which are released.
+Follower = EventHandler
+Listener = EventListener

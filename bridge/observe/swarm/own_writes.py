@@ -26,7 +26,8 @@ class InvalidatingSwarm(SwarmWrapper):
         try:
             secret_id = self._swarm.create_secret(name, data, labels, template_driver)
         except BaseException:
-            self._cache.forget()  # an unknown Docker secret has the name, or may have it now
+            # an unknown Docker secret has the name, or may have it now
+            self._cache.invalidate_all()
             raise
         self._cache.invalidate(secrets=[secret_id])
         return secret_id

@@ -9,7 +9,7 @@ _T = TypeVar("_T")
 _Json = Mapping[str, Any]
 
 
-class Parsed:
+class ParseCache:
     """The objects of the latest full read, each with the marks of its last write."""
 
     def __init__(self) -> None:
@@ -24,7 +24,7 @@ class Parsed:
         """Return ``parse`` with this cache before it."""
 
         def parse_if_written(raw: _Json) -> _T:
-            stamp = _stamp_of(raw)
+            stamp = _change_markers(raw)
             entry = self._previous.pop(raw["ID"], None)
             if entry is None or entry[0] != stamp:
                 entry = stamp, parse(raw)
@@ -34,7 +34,7 @@ class Parsed:
         return parse_if_written
 
 
-def _stamp_of(raw: _Json) -> object:
+def _change_markers(raw: _Json) -> object:
     """Return the fields of which one changes whenever the object does.
 
     A restored swarm uses indexes again, and the engine counts a service's tasks without a write.

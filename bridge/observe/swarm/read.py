@@ -1,6 +1,7 @@
 """Reads the swarm and converts the engine's answers into the model's classes.
 
-An object that is not understood becomes ``Unread``, and blocks only the secrets it concerns.
+An object that is not understood becomes ``UnparsedObject``, and blocks only the secrets it
+concerns.
 """
 
 from __future__ import annotations
@@ -12,68 +13,82 @@ from functools import lru_cache, partial
 from sys import intern
 from typing import Any, TypeVar
 
-from bridge.errors import NOT_UNDERSTOOD, NotFound, SwarmUnreachable
+from bridge.errors import PARSE_ERRORS, NotFound, SwarmUnreachable
 from bridge.model.configuration.desired import Rollout
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.stored.copies import copies_in_state, latest_copies, removed_versions
-from bridge.model.stored.docker_secret import SECRET, DockerSecret, shared
+from bridge.model.stored.docker_secret import SECRET, DockerSecret, intern_secret
+from bridge.model.stored.refusals import ContentVerdict, RefusedWrite
 from bridge.model.stored.requests import (
     RESUMED,
     read_approvals,
-    read_fields,
+    read_file_fields_requests,
+    read_operator_requests,
     read_pauses,
-    read_wishes,
 )
 from bridge.model.stored.vault_reads import READ, VaultRead
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
-from bridge.model.stored.verdicts import Refusal, Verdict
-from bridge.model.swarm.ended_tasks import with_completed, with_ends_dated, with_nodes_counted
-from bridge.model.swarm.file_fields import asks_of
+from bridge.model.swarm.file_fields import secret_request_labels
 from bridge.model.swarm.fingerprint import (
-    FRAME,
+    TEMPLATE_HASH_KEY,
     fingerprint,
-    frame_of,
-    setup_of,
-    surroundings_of,
-    unforced_frame_of,
-    unforced_release_of,
+    release_hash_ignoring_force,
+    scheduler_inputs_hash,
+    service_settings_hash,
+    template_hash_ignoring_force,
+    template_hash_without_secrets,
+)
+from bridge.model.swarm.finished_tasks import (
+    with_completed_marked,
+    with_finish_times_corrected,
+    with_nodes_counted,
 )
 from bridge.model.swarm.health_check import probe_interval, start_period, time_to_fail
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
-from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
+from bridge.model.swarm.service import (
+    CRONJOB_LABEL,
+    STACK_LABEL,
+    Reference,
+    Service,
+    ServiceMode,
+    Task,
+    UpdateState,
+)
 from bridge.model.swarm.spec import parallelism_of
 from bridge.model.swarm.vault_server import seems_a_vault_server
-from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.masking import mask_engine_text
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import (
     REFUSED,
-    TROUBLE,
+    REFUSED_WRITE,
     WOKEN,
     NewerLayout,
-    must_know_layout,
     read_by_name,
+    require_known_layout,
 )
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import MOST_SERVICES, Again, Seen
-from bridge.observe.swarm.parsed import Parsed
+from bridge.observe.swarm.cache import MAX_SERVICES_READ_BY_ID, ObjectsToRefresh, SwarmObservation
+from bridge.observe.swarm.parsed import ParseCache
 from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
 _DEFAULT_MONITOR = 5.0
 _DEFAULT_RESTART_DELAY = 5.0
-_MOST_READS = 3
+_MAX_READS = 3
 _TRUE = frozenset(("1", "t", "true"))
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
 
 
-def look_at_swarm(
+def read_swarm_view(
     swarm: Swarm, instance: str, now: float, *, rollout: Rollout | None = None
 ) -> SwarmView:
-    """Return services, tasks, secrets, nodes and the state config as one view: see ``see_swarm``.
+    """Return services, tasks, secrets, nodes and the state config as one view.
+
+    See ``observe_whole_swarm``.
 
     An inconsistent read is repeated, since a command has no next cycle to correct its answer.
 
@@ -83,21 +98,23 @@ def look_at_swarm(
     Raises:
         SwarmUnreachable: The swarm gives no usable answer, or only part of one.
     """
-    for _ in range(_MOST_READS):
-        observation = see_swarm(swarm, instance, now)
-        if not observation.view.torn:
+    for _ in range(_MAX_READS):
+        observation = observe_whole_swarm(swarm, instance, now)
+        if not observation.view.is_inconsistent:
             break
     return replace(observation, rollout=rollout or Rollout()).by_version
 
 
-def see_swarm(swarm: Swarm, instance: str, now: float, *, parsed: Parsed | None = None) -> Seen:
+def observe_whole_swarm(
+    swarm: Swarm, instance: str, now: float, *, parsed: ParseCache | None = None
+) -> SwarmObservation:
     """Read the whole swarm once.
 
     1. Services are listed before and after everything else. If a service's version index changes in
        between, its read is inconsistent (``torn``): its tasks may not belong to its spec, since the
        engine lists each kind of object separately.
-    2. An object that is not understood is reported as ``Unread``, and blocks only the secrets it
-       may concern (I8). A task that is not understood makes its service inconsistent.
+    2. An object that is not understood is reported as ``UnparsedObject``, and blocks only the
+       secrets it may concern (I8). A task that is not understood makes its service inconsistent.
 
     Args:
         parsed: The objects of the previous full read.
@@ -106,28 +123,28 @@ def see_swarm(swarm: Swarm, instance: str, now: float, *, parsed: Parsed | None 
         SwarmUnreachable: The swarm gives no usable answer, or only part of one.
     """
     try:
-        return _read_swarm(swarm, instance, now, parsed or Parsed())
-    except NOT_UNDERSTOOD as error:
+        return _read_swarm(swarm, instance, now, parsed or ParseCache())
+    except PARSE_ERRORS as error:
         kind = type(error).__name__
         raise SwarmUnreachable(f"the engine's answer is not understood ({kind})") from None
 
 
-def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen:
+def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> SwarmObservation:
     parsed.begin_read()
     services, unread_services = _parse_each("service", swarm.services(), parsed.cached(_service))
     raw_tasks = swarm.tasks()
     raw_nodes = swarm.nodes()
-    nodes, unread_nodes = _parse_each("node", raw_nodes, _node)
+    nodes, unread_nodes = _parse_each("node", raw_nodes, _node_id_and_is_down)
     down = frozenset(node for node, is_down in nodes if is_down)
     # With a node that is not understood the list is incomplete, so no task may count as one whose
     # node was removed.
     node_ids = None if unread_nodes else frozenset(node for node, _ in nodes)
     tasks, unread_tasks = _parse_each("task", raw_tasks, lambda raw: _task(raw, down, node_ids))
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
-    nodes_written = dict(_parse_each("node", raw_nodes, _node_written)[0])
+    nodes_written = dict(_parse_each("node", raw_nodes, _node_update_time)[0])
     tasks = _with_reboots(tasks, rebooted_ids(tasks))
     all_nodes = _all_nodes(raw_nodes)
-    tasks = _with_paused_nodes(with_ends_dated(tasks), all_nodes)
+    tasks = _with_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
     raw_secrets = swarm.secrets()
     parse_secret = parsed.cached(partial(_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
@@ -137,26 +154,28 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
     secrets += removed_versions(secrets, dict(secret_indexes), state["copies"])
     indexes, _ = _parse_each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
-    services = with_completed(with_nodes_counted(services, tasks), tasks)
+    services = with_completed_marked(with_nodes_counted(services, tasks), tasks)
     consistent = after.copy()
     for unread in unread_tasks:
         consistent.pop(unread.service_id, None)
     view = SwarmView(
         as_of=now,
         secrets=tuple(secrets),
-        services=tuple(_with_torn(service, consistent) for service in services if service),
+        services=tuple(_marked_if_changed(service, consistent) for service in services if service),
         tasks=tuple(tasks),
         **state,
         unread=(*unread_secrets, *unread_services, *unread_tasks, *unread_nodes),
-        nodes=surroundings_of(raw_nodes),
+        nodes=scheduler_inputs_hash(raw_nodes),
         node_names=dict(_parse_each("node", raw_nodes, _node_name)[0]),
         all_nodes=all_nodes,
         unclear=frozenset(after) - {service.id for service in services if service},
     )
-    return Seen(view, down, node_ids, after | dict(secret_indexes), nodes_written)
+    return SwarmObservation(view, down, node_ids, after | dict(secret_indexes), nodes_written)
 
 
-def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) -> Seen | None:
+def refresh_observation(
+    swarm: Swarm, observation: SwarmObservation, refresh: ObjectsToRefresh, instance: str
+) -> SwarmObservation | None:
     """Read some of the swarm's objects again, and assume that the others have not changed.
 
     The view keeps the ``as_of`` of the full read, which dates its oldest part. Services are listed
@@ -171,7 +190,7 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
     Raises:
         SwarmError: The swarm gives no usable answer, or refuses requests for single objects.
     """
-    refreshed: Seen | None = observation
+    refreshed: SwarmObservation | None = observation
     try:
         if refresh.nodes and not _has_same_nodes(swarm, observation):
             return None
@@ -181,20 +200,20 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
             refreshed = _refresh_secrets(swarm, refreshed, refresh.secrets, instance)
         if refreshed and refresh.config:
             refreshed = _refresh_state(swarm, refreshed, instance)
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return None
     if refreshed and _names_unknown_secret(refreshed, refresh.services):
         return None
     return refreshed
 
 
-def _has_same_nodes(swarm: Swarm, observation: Seen) -> bool:
+def _has_same_nodes(swarm: Swarm, observation: SwarmObservation) -> bool:
     raws = swarm.nodes()
-    down = {node for node, is_down in map(_node, raws) if is_down}
-    return down == observation.down and surroundings_of(raws) == observation.view.nodes
+    down = {node for node, is_down in map(_node_id_and_is_down, raws) if is_down}
+    return down == observation.down and scheduler_inputs_hash(raws) == observation.view.nodes
 
 
-def _names_unknown_secret(observation: Seen, service_ids: Collection[str]) -> bool:
+def _names_unknown_secret(observation: SwarmObservation, service_ids: Collection[str]) -> bool:
     """Return whether a spec names a Docker secret that the view lacks, though it exists."""
     for service_id in service_ids:
         service = observation.view.service_by_id.get(service_id)
@@ -203,13 +222,15 @@ def _names_unknown_secret(observation: Seen, service_ids: Collection[str]) -> bo
     return False
 
 
-def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> Seen | None:
+def _refresh_services(
+    swarm: Swarm, observation: SwarmObservation, ids: Collection[str]
+) -> SwarmObservation | None:
     raws: list[Json] = []
     raw_tasks: list[Json] = []
     after: dict[str, int] = {}
     ordered = sorted(ids)
-    for start in range(0, len(ordered), MOST_SERVICES):
-        batch = ordered[start : start + MOST_SERVICES]
+    for start in range(0, len(ordered), MAX_SERVICES_READ_BY_ID):
+        batch = ordered[start : start + MAX_SERVICES_READ_BY_ID]
         listed = swarm.services(batch)
         raws += listed
         raw_tasks += swarm.tasks([_text(raw["ID"]) for raw in listed]) if listed else []
@@ -221,10 +242,10 @@ def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> 
     if any(may_be_rebooted(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
     tasks = _with_reboots(tasks, {task.id for task in judged.values() if task.rebooted})
-    tasks = _with_paused_nodes(with_ends_dated(tasks), observation.view.all_nodes)
-    services = [service and _with_torn(service, after) for service in map(_service, raws)]
+    tasks = _with_paused_nodes(with_finish_times_corrected(tasks), observation.view.all_nodes)
+    services = [service and _marked_if_changed(service, after) for service in map(_service, raws)]
     services = with_nodes_counted(services, tasks)
-    view = _with_services(observation.view, ids, with_completed(services, tasks), tasks)
+    view = _with_services(observation.view, ids, with_completed_marked(services, tasks), tasks)
     return replace(observation, view=view, indexes={**observation.indexes, **after})
 
 
@@ -235,8 +256,8 @@ def _lost_containers(view: SwarmView, service_ids: Iterable[str]) -> dict[str, T
 
 
 def _refresh_secrets(
-    swarm: Swarm, observation: Seen, ids: Collection[str], instance: str
-) -> Seen | None:
+    swarm: Swarm, observation: SwarmObservation, ids: Collection[str], instance: str
+) -> SwarmObservation | None:
     """Read some Docker secrets again, and drop those that no longer exist."""
     raws = [raw for raw in (_secret_or_none(swarm, secret_id) for secret_id in sorted(ids)) if raw]
     after = dict(map(_id_and_index, raws))
@@ -257,7 +278,7 @@ def _refresh_secrets(
     return replace(observation, view=view, indexes=indexes)
 
 
-def _refresh_state(swarm: Swarm, observation: Seen, instance: str) -> Seen:
+def _refresh_state(swarm: Swarm, observation: SwarmObservation, instance: str) -> SwarmObservation:
     before = observation.view
     view = replace(before, **_state_fields(swarm.config(state_config_name(instance))))
     if view.copies != before.copies:
@@ -315,13 +336,13 @@ def _state_fields(config: Json | None) -> dict[str, Any]:
     state = labels or {}
     return {
         "has_state": labels is not None,
-        "verdicts": read_by_name(state, REFUSED, Verdict.read),
-        "wishes": read_wishes(state),
+        "verdicts": read_by_name(state, REFUSED, ContentVerdict.read),
+        "wishes": read_operator_requests(state),
         "pauses": read_pauses(state),
         "resumed": read_pauses(state, RESUMED),
         "approvals": read_approvals(state),
-        "refusals": read_by_name(state, TROUBLE, Refusal.read),
-        "fields": read_fields(state),
+        "refusals": read_by_name(state, REFUSED_WRITE, RefusedWrite.read),
+        "fields": read_file_fields_requests(state),
         "copies": copies_in_state(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
         "reads": read_by_name(state, READ, VaultRead.read),
@@ -331,19 +352,19 @@ def _state_fields(config: Json | None) -> dict[str, Any]:
 
 def _parse_each(
     kind: str, raws: Iterable[Json], read: Callable[[Json], _T]
-) -> tuple[list[_T], list[Unread]]:
+) -> tuple[list[_T], list[UnparsedObject]]:
     """Parse each object separately; return the results, and the objects not understood."""
     parsed: list[_T] = []
-    unread: list[Unread] = []
+    unread: list[UnparsedObject] = []
     for raw in raws:
         try:
             parsed.append(read(raw))
-        except NOT_UNDERSTOOD as error:
-            unread.append(_unread(kind, raw, error))
+        except PARSE_ERRORS as error:
+            unread.append(_unparsed_object(kind, raw, error))
     return parsed, unread
 
 
-def _unread(kind: str, raw: Json, error: Exception) -> Unread:
+def _unparsed_object(kind: str, raw: Json, error: Exception) -> UnparsedObject:
     """Describe an object that is not understood, using whichever text fields it has."""
 
     def text(*keys: str) -> str:
@@ -354,7 +375,7 @@ def _unread(kind: str, raw: Json, error: Exception) -> Unread:
 
     object_id, name = text("ID"), text("Spec", "Name")
     message = str(error) if isinstance(error, NewerLayout) else type(error).__name__
-    return Unread(
+    return UnparsedObject(
         kind, object_id, name, text("ServiceID"), message, secret=text("Spec", "Labels", SECRET)
     )
 
@@ -392,11 +413,11 @@ def _state_labels(config: Json | None) -> Mapping[str, str] | None:
         return None
     try:
         return _labels(config["Spec"].get("Labels"))
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return None
 
 
-def _node(raw: Json) -> tuple[str, bool]:
+def _node_id_and_is_down(raw: Json) -> tuple[str, bool]:
     """Return a node's id, and whether it is down."""
     return _text(raw["ID"]), _text(raw["Status"]["State"]) == "down"
 
@@ -415,7 +436,7 @@ def _node_name(raw: Json) -> tuple[str, str]:
     return _text(raw["ID"]), _text(raw["Description"]["Hostname"])
 
 
-def _node_written(raw: Json) -> tuple[str, float]:
+def _node_update_time(raw: Json) -> tuple[str, float]:
     return _text(raw["ID"]), _seconds(raw.get("UpdatedAt"))
 
 
@@ -430,11 +451,13 @@ def _with_paused_nodes(tasks: Iterable[Task], nodes: Iterable[Node]) -> list[Tas
 
 def _secret(raw: Json, instance: str) -> DockerSecret:
     spec = raw["Spec"]
-    created = instant(raw["CreatedAt"]) / _NANO
+    created = parse_nanoseconds(raw["CreatedAt"]) / _NANO
     labels = _labels(spec.get("Labels"))
-    must_know_layout(labels, instance)
+    require_known_layout(labels, instance)
     driver = _text((spec.get("Templating") or {}).get("Name") or "")
-    return shared(DockerSecret(_text(raw["ID"]), _text(spec["Name"]), created, labels, driver))
+    return intern_secret(
+        DockerSecret(_text(raw["ID"]), _text(spec["Name"]), created, labels, driver)
+    )
 
 
 def _references(spec: Json) -> Iterable[Reference]:
@@ -452,7 +475,7 @@ def _references(spec: Json) -> Iterable[Reference]:
             )
 
 
-def _with_torn(service: Service, after: Mapping[str, int]) -> Service:
+def _marked_if_changed(service: Service, after: Mapping[str, int]) -> Service:
     """Mark a service that has changed since it was listed; ``after`` has the later indexes."""
     return service if after.get(service.id) == service.index else replace(service, torn=True)
 
@@ -472,7 +495,7 @@ def _service(raw: Json) -> Service | None:
         id=_text(raw["ID"]),
         name=_text(spec["Name"]),
         index=index,
-        kind=_kind(spec),
+        kind=_service_mode(spec),
         references=tuple(_references(spec)),
         previous=frozenset(ref.secret_id for ref in _references(previous)) if previous else None,
         desired_tasks=_desired_tasks(raw),
@@ -486,34 +509,34 @@ def _service(raw: Json) -> Service | None:
         monitor=_duration(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
         delay=_duration(config.get("Delay") or 0),
         template=fingerprint(spec),
-        frame=unforced_frame_of(spec),
-        forced_frame=frame_of(spec),
+        frame=template_hash_ignoring_force(spec),
+        forced_template_hash=template_hash_without_secrets(spec),
         woken=labels.get(WOKEN, ""),
         written=_seconds(raw.get("UpdatedAt")),
-        setup=intern(setup_of(spec)),
-        stack=labels.get(STACK, ""),
-        asks=asks_of(labels),
+        setup=intern(service_settings_hash(spec)),
+        stack=labels.get(STACK_LABEL, ""),
+        asks=secret_request_labels(labels),
         may_complete=restart == "on-failure" and not _is_server(spec),
         restart_delay=_duration(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
         always_restarts=_always_restarts(spec, restart),
-        serves=_is_server(spec),
+        looks_like_server=_is_server(spec),
         unhealthy_after=time_to_fail(spec["TaskTemplate"]["ContainerSpec"]),
         probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
         seems_vault=seems_a_vault_server(spec),
         replicated_job="ReplicatedJob" in mode,
         created=_seconds(raw.get("CreatedAt")),
-        scaled=previous.get("Mode", mode) != mode,
+        last_write_scaled=previous.get("Mode", mode) != mode,
         completions=_completions(spec, 0),
-        forced=_may_be_forced(spec),
-        forced_last=_was_just_forced(spec, previous),
-        scheduled=labels.get(CRONJOB, "").lower() in _TRUE,
+        was_ever_forced=_may_be_forced(spec),
+        last_write_forced=_was_just_forced(spec, previous),
+        started_by_cronjob=labels.get(CRONJOB_LABEL, "").lower() in _TRUE,
         constraints=_constraints(spec["TaskTemplate"]),
     )
 
 
 def _constraints(template: Json) -> tuple[str, ...] | None:
-    if FRAME in template and "Placement" not in template:
+    if TEMPLATE_HASH_KEY in template and "Placement" not in template:
         return None  # the guards up to 0.3.0 hide it
     return tuple(map(_text, (template.get("Placement") or {}).get("Constraints") or ()))
 
@@ -531,7 +554,8 @@ def _completions(spec: Json, default: int) -> int:
 
 def _may_be_forced(spec: Json) -> bool:
     template = spec["TaskTemplate"]
-    is_hidden = FRAME in template and "ForceUpdate" not in template  # by the guard of 0.2.0
+    # by the guard of 0.2.0
+    is_hidden = TEMPLATE_HASH_KEY in template and "ForceUpdate" not in template
     return is_hidden or _force_counter(spec) > 0
 
 
@@ -545,7 +569,7 @@ def _force_counter(spec: Json) -> int:
 
 def _always_restarts(spec: Json, condition: str | None) -> bool:
     """Return whether exit code 0 restarts a task. For a job, Swarm takes ``any`` as on-failure."""
-    return _kind(spec) != Kind.JOB and condition not in ("none", "on-failure")
+    return _service_mode(spec) != ServiceMode.JOB and condition not in ("none", "on-failure")
 
 
 def _is_server(spec: Json) -> bool:
@@ -558,11 +582,11 @@ def _is_server(spec: Json) -> bool:
     return has_check or bool((spec.get("EndpointSpec") or {}).get("Ports"))
 
 
-def _kind(spec: Json) -> Kind:
+def _service_mode(spec: Json) -> ServiceMode:
     mode = spec.get("Mode") or {}
     if "ReplicatedJob" in mode or "GlobalJob" in mode:
-        return Kind.JOB
-    return Kind.GLOBAL if "Global" in mode else Kind.REPLICATED
+        return ServiceMode.JOB
+    return ServiceMode.GLOBAL if "Global" in mode else ServiceMode.REPLICATED
 
 
 @lru_cache(maxsize=64)
@@ -573,7 +597,7 @@ def _duration(nanoseconds: float) -> float:
 
 def _seconds(text: str | None) -> float:
     """Parse a time as seconds since the epoch; 0 if it is absent."""
-    return instant(text) / _NANO if text else 0.0
+    return parse_nanoseconds(text) / _NANO if text else 0.0
 
 
 def _update_state(text: str | None) -> UpdateState | None:
@@ -609,7 +633,13 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         container=_text(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
-        release=intern(unforced_release_of(raw.get("Spec") or {})),  # many tasks share one
+        release=intern(release_hash_ignoring_force(raw.get("Spec") or {})),  # many tasks share one
         force_counter=_force_counter({"TaskTemplate": raw.get("Spec")}),
         created=_seconds(raw.get("CreatedAt")),
     )
+
+
+# Former names, which are released.
+look_at_swarm = read_swarm_view
+see_swarm = observe_whole_swarm
+see_again = refresh_observation

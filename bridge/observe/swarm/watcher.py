@@ -9,9 +9,9 @@ from math import inf
 from bridge.errors import NotFound, NotGranted, SwarmRefused
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.view import SwarmView
-from bridge.observe.swarm.cache import Again, Seen, SwarmCache
-from bridge.observe.swarm.parsed import Parsed
-from bridge.observe.swarm.read import see_again, see_swarm
+from bridge.observe.swarm.cache import ObjectsToRefresh, SwarmCache, SwarmObservation
+from bridge.observe.swarm.parsed import ParseCache
+from bridge.observe.swarm.read import observe_whole_swarm, refresh_observation
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
@@ -20,7 +20,7 @@ SHARED_FOR, SHARED_AT_MOST = 3.0, 1.0
 """How long a full read serves further writes: as a multiple of its duration, and in seconds."""
 
 
-class SwarmWatch:
+class SwarmWatcher:
     """One bridge's observer of the swarm.
 
     Args:
@@ -41,7 +41,7 @@ class SwarmWatch:
         self._instance = instance
         self._clock = clock
         self._container = this_container()
-        self._parsed = Parsed()
+        self._parsed = ParseCache()
         self.cache = SwarmCache(instance)
         self.is_whole = True
         self.full_read_took = 0.0
@@ -53,22 +53,26 @@ class SwarmWatch:
         shared_for = min(SHARED_FOR * self.full_read_took, SHARED_AT_MOST)
         return self._clock.boot() < self._full_read_ended + shared_for
 
-    def look(self) -> SwarmView:
+    def read_changes(self) -> SwarmView:
         """Read the changed and changing objects, or the whole swarm if they are not known.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        partial_read = self.cache.begin(self._clock.boot())
+        partial_read = self.cache.begin_read(self._clock.boot())
         observation = self._read_partially(*partial_read) if partial_read else None
         if observation is None:
-            return self.look_at_all()
-        self.cache.keep(observation)
+            return self.read_all()
+        self.cache.store(observation)
         self.is_whole = False
         return self.cache.view
 
+    look = read_changes  # released name
+
     def read_again(self, ids: Collection[str]) -> SwarmView:
-        """Read these services and Docker secrets, the state config and the nodes, like ``look``.
+        """Read these services and Docker secrets, the state config and the nodes.
+
+        It works like ``read_changes``.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
@@ -80,41 +84,51 @@ class SwarmWatch:
             config=True,
             nodes=True,
         )
-        return self.look()
+        return self.read_changes()
 
-    def share_full_read(self) -> SwarmView:
+    def recent_or_new_full_read(self) -> SwarmView:
         """Return a fresh full read with the changes that are known since, or make a new one.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        return self.look() if self.has_fresh_full_read else self.look_at_all()
+        return self.read_changes() if self.has_fresh_full_read else self.read_all()
 
-    def look_at_all(self) -> SwarmView:
+    def read_all(self) -> SwarmView:
         """Read the whole swarm.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
         now = self._clock.boot()
-        self.cache.begin(now)
-        observation = see_swarm(self._swarm, self._instance, self._clock(), parsed=self._parsed)
+        self.cache.begin_read(now)
+        observation = observe_whole_swarm(
+            self._swarm, self._instance, self._clock(), parsed=self._parsed
+        )
         view = replace(observation.view, container=self._container)
         observation = replace(observation, view=view, rollout=self._rollout)
-        self.cache.keep(observation, now)
+        self.cache.store(observation, now)
         self.is_whole = True
         self._full_read_ended = self._clock.boot()
         self.full_read_took = self._full_read_ended - now
         return self.cache.view
 
-    def _read_partially(self, observation: Seen, refresh: Again) -> Seen | None:
+    look_at_all = read_all  # released name
+
+    def _read_partially(
+        self, observation: SwarmObservation, refresh: ObjectsToRefresh
+    ) -> SwarmObservation | None:
         """Read some objects again; return None if a full read is needed."""
         try:
-            return see_again(self._swarm, observation, refresh, self._instance)
+            return refresh_observation(self._swarm, observation, refresh, self._instance)
         except NotGranted:
             # An engine proxy with an earlier release's rules refuses reads of single objects.
-            self.cache.stop()
+            self.cache.disable()
         except (NotFound, SwarmRefused):
             # A service was removed in the meantime.
             pass
         return None
+
+
+# Former names, which are released.
+SwarmWatch = SwarmWatcher

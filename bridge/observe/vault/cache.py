@@ -12,17 +12,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
 from bridge.model.versions.source import Source
 
-MOST_HUNG = 3
+MAX_TIMEOUTS_IN_A_ROW = 3
 """Most consecutive requests that may time out.
 
 After one more, Vault as a whole counts as unavailable, since reading all paths would take minutes.
 """
 
-Seen = Mapping[Source, Document | Unreadable]
+AnswersBySource = Mapping[Source, Document | Unreadable]
 
 
 class VaultAnswers:
@@ -41,7 +41,7 @@ class VaultAnswers:
         self.down: Unreadable | None = None
         self.retry_after = 0.0
         self._sources = sources
-        self._followed = dict.fromkeys(sources, NOT_YET)
+        self._followed = dict.fromkeys(sources, NOT_READ_YET)
         self._answers: dict[Source, Document | Unreadable] = {}
         self._sent_at: dict[Source, float] = {}
         self._not_before: dict[Source, float] = {}
@@ -54,32 +54,40 @@ class VaultAnswers:
         self._cached_view: tuple[tuple[float, float | None], VaultView] | None = None
 
     @property
-    def patient(self) -> bool:
+    def may_retry_at_once(self) -> bool:
         """Whether a request may be retried at once, which stops after several failures in a row."""
         return self._failures <= 1
 
+    patient = may_retry_at_once  # released name
+
     @property
-    def complete(self) -> bool:
+    def has_all_answers(self) -> bool:
         """Whether every source has an answer, or Vault as a whole is unavailable."""
         return self.down is not None or len(self._answers) == len(self._sources)
 
+    complete = has_all_answers  # released name
+
     @property
-    def listing(self) -> int:
+    def extra_list_requests(self) -> int:
         """Number of requests that the path lists took, beyond one for each list."""
         lists = (answer for answer in self._answers.values() if isinstance(answer, PathList))
         return sum(answer.requests - 1 for answer in lists)
 
-    def follow(self, sources: Sequence[Source]) -> None:
+    listing = extra_list_requests  # released name
+
+    def set_sources(self, sources: Sequence[Source]) -> None:
         """Change the sources; the answers for remaining ones are kept."""
         removed = self._followed.keys() - sources
         self._sources, self._cached_view = sources, None
-        self._followed = dict.fromkeys(sources, NOT_YET)
+        self._followed = dict.fromkeys(sources, NOT_READ_YET)
         for source in removed:
             self._answers.pop(source, None)
             self._sent_at.pop(source, None)
             self._pending.pop(source, None)
             self._not_before.pop(source, None)
         self._awaited -= removed
+
+    follow = set_sources  # released name
 
     def expect(self, sources: Iterable[Source]) -> None:
         """Mark the next answer for these sources as awaited, so that it wakes the loop."""
@@ -98,7 +106,7 @@ class VaultAnswers:
             self._not_before[source] = now
         self._cached_view = None
 
-    def note(self, answers: Seen, started: float, now: float, *, up: bool) -> bool:
+    def store(self, answers: AnswersBySource, started: float, now: float, *, up: bool) -> bool:
         """Store the answers to one request; return whether the loop should be woken.
 
         Args:
@@ -107,7 +115,9 @@ class VaultAnswers:
         """
         was_down, self._cached_view = self.down, None
         unavailable = [
-            error for error in answers.values() if isinstance(error, Unreadable) and error.away
+            error
+            for error in answers.values()
+            if isinstance(error, Unreadable) and error.is_vault_unavailable
         ]
         self._failures = self._failures + 1 if unavailable else 0
         self._hung = self._hung + 1 if any(error.hung for error in unavailable) else 0
@@ -115,7 +125,9 @@ class VaultAnswers:
         # Vault as a whole is down if the health check says so, after too many timeouts in a row, or
         # after as many failures in a row as there are paths. Any other error concerns only its own
         # path (I8).
-        vault_is_down = not up or self._hung > MOST_HUNG or self._failures >= len(self._sources)
+        vault_is_down = (
+            not up or self._hung > MAX_TIMEOUTS_IN_A_ROW or self._failures >= len(self._sources)
+        )
         if unavailable and vault_is_down:
             self.down, self._latest_sent_at = replace(unavailable[0], everywhere=True), started
             self._pending.clear()
@@ -125,6 +137,8 @@ class VaultAnswers:
             self._store_answer(source, answer, started, now) for source, answer in answers.items()
         ]
         return self.release(now) or any(changes) or was_down is not None
+
+    note = store  # released name
 
     @property
     def release_at(self) -> float:
@@ -145,14 +159,18 @@ class VaultAnswers:
         return True
 
     @property
-    def held_back(self) -> int:
+    def held_back_count(self) -> int:
         """Number of paths with a held-back change, not counting transient errors."""
         pending = self._pending.items()
         return sum(_is_change(answer, self._answers.get(source)) for source, (answer, _) in pending)
 
-    def changed(self, answers: Seen) -> list[Source]:
+    held_back = held_back_count  # released name
+
+    def changed_sources(self, answers: AnswersBySource) -> list[Source]:
         """Return the sources for which these answers, not yet stored, differ from the cache."""
         return [s for s, answer in answers.items() if _is_change(answer, self._answers.get(s))]
+
+    changed = changed_sources  # released name
 
     def was_read_since(self, source: Source, since: float) -> bool:
         """Return whether the answer in use was requested since then, or the source is unwatched."""
@@ -163,7 +181,7 @@ class VaultAnswers:
         return started < self._not_before.get(source, started)
 
     def view(self, ahead: float, retry_at: float | None = None) -> VaultView:
-        """Return the cached state. A source that was not read yet is ``NOT_YET``.
+        """Return the cached state. A source that was not read yet is ``NOT_READ_YET``.
 
         Args:
             ahead: Offset of the time since the epoch from this cache's clock, in seconds.
@@ -208,13 +226,18 @@ class VaultAnswers:
         return awaited or before is not None
 
 
-def is_away(answer: Document | Unreadable) -> bool:
+def means_vault_unavailable(answer: Document | Unreadable) -> bool:
     """Return whether an answer means that Vault is unavailable, and says nothing of the path."""
-    return isinstance(answer, Unreadable) and answer.away
+    return isinstance(answer, Unreadable) and answer.is_vault_unavailable
 
 
 def _is_change(answer: Document | Unreadable, before: Document | Unreadable | None) -> bool:
-    if before is None or answer is before or is_away(answer) or is_away(before):
+    if (
+        before is None
+        or answer is before
+        or means_vault_unavailable(answer)
+        or means_vault_unavailable(before)
+    ):
         return False
     if isinstance(answer, KvDocument) and isinstance(before, KvDocument):
         # Ignore the custom metadata, which bridges write themselves.
@@ -235,3 +258,7 @@ def _is_newer(answer: Document | Unreadable, before: Document | Unreadable) -> b
 
 
 _NEVER = float("inf")
+
+
+# Former names, which are released.
+is_away = means_vault_unavailable

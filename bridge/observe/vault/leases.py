@@ -7,22 +7,22 @@ from dataclasses import replace
 
 from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.task_history import FAILURES
+from bridge.model.swarm.task_history import FAILURE_OUTCOMES
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, Unknown, Unreadable
-from bridge.observe.vault.cache import MOST_HUNG
-from bridge.observe.vault.read import look_at_generation
+from bridge.observe.vault.cache import MAX_TIMEOUTS_IN_A_ROW
+from bridge.observe.vault.read import look_up_generation
 from bridge.servers.vault import Vault
 
-REQUESTS = 2
+REQUESTS_PER_LOOKUP = 2
 """Requests to Vault for looking up one generation."""
 
-LEAST_PAUSE = 1.0
+MIN_PAUSE_BETWEEN_ROUNDS = 1.0
 """Fewest seconds between two rounds of look-ups, even if a lease expires soon."""
 
 
-class Lookups:
+class LeaseLookups:
     """Keeps Vault's answer for each generation until it is looked up again."""
 
     def __init__(self, vault: Vault, instance: str) -> None:
@@ -36,17 +36,19 @@ class Lookups:
         """The cached state of each generation, by the id of its Docker secret."""
         return dict(self._views)
 
-    def move(self, shift: float) -> None:
+    def shift_times(self, shift: float) -> None:
         """Shift all stored times by ``shift`` seconds after the wall clock was set."""
-        self._views = {key: view.moved(shift) for key, view in self._views.items()}
+        self._views = {key: view.shifted(shift) for key, view in self._views.items()}
         self._expiries = {key: expiry + shift for key, expiry in self._expiries.items()}
+
+    move = shift_times  # released name
 
     def forget(self, secret_ids: Iterable[str] | None = None) -> None:
         """Drop the answers for some generations, or for all, so that they are looked up again."""
         for secret_id in list(self._views if secret_ids is None else secret_ids):
             self._views.pop(secret_id, None)
 
-    def age(self, budget: float) -> None:
+    def drop_stale_answers(self, budget: float) -> None:
         """Drop the answers for doubtful generations, and the oldest answers for the others.
 
         The previous answer already shows when a lease has to be renewed, so hundreds of leases need
@@ -55,12 +57,14 @@ class Lookups:
         Args:
             budget: Requests that the next round may spend on generations that are not in doubt.
         """
-        count = max(1, int(budget / REQUESTS))
-        settled = {key: view for key, view in self._views.items() if view.is_plain}
+        count = max(1, int(budget / REQUESTS_PER_LOOKUP))
+        settled = {key: view for key, view in self._views.items() if view.lease_and_token_alive}
         oldest = sorted(settled, key=lambda key: settled[key].as_of)[:count]
         self._views = {key: view for key, view in settled.items() if key not in oldest}
 
-    def look(
+    age = drop_stale_answers  # released name
+
+    def look_up_missing(
         self,
         swarm: SwarmView,
         vault: VaultView,
@@ -75,10 +79,12 @@ class Lookups:
         self.forget(self._failed_with_since_lookup(swarm, clock()))
         earlier = self._views
         self._look_up(swarm, vault, clock, between)
-        if companions := self._companions_of_lost(earlier, swarm):
+        if companions := self._sharing_service_with_lost(earlier, swarm):
             # Leases are often lost together, and a service needs all of them in one update (I17).
             self.forget(companions)
             self._look_up(swarm, vault, clock, between)
+
+    look = look_up_missing  # released name
 
     def _failed_with_since_lookup(self, swarm: SwarmView, now: float) -> set[str]:
         """Return the generations with which a task has failed in a rollout, after their lookup.
@@ -86,17 +92,17 @@ class Lookups:
         The verdict on that rollout must not blame its version for a lease that was lost meanwhile.
         """
         outdated: set[str] = set()
-        for service_id in swarm.open_records:
+        for service_id in swarm.rolling_versions_by_service:
             service = swarm.service_by_id.get(service_id)
             if service is None:
                 continue
-            for task in swarm.history_of(service).ended(FAILURES):
+            for task in swarm.history_of(service).tasks_with_outcome(FAILURE_OUTCOMES):
                 for secret_id in task.secret_ids & self._views.keys():
                     if self._views[secret_id].as_of < task.seen <= now:
                         outdated.add(secret_id)
         return outdated
 
-    def _companions_of_lost(
+    def _sharing_service_with_lost(
         self, earlier: Mapping[str, GenerationView], swarm: SwarmView
     ) -> set[str]:
         """Return the generations with an older answer that share a service with a lost one."""
@@ -107,7 +113,9 @@ class Lookups:
             if is_lost and secret_id not in older:
                 for service in swarm.services_by_secret.get(secret_id, ()):
                     companions |= service.secret_ids & older
-        return {secret_id for secret_id in companions if self._views[secret_id].is_plain}
+        return {
+            secret_id for secret_id in companions if self._views[secret_id].lease_and_token_alive
+        }
 
     def _look_up(
         self,
@@ -120,7 +128,7 @@ class Lookups:
         outage = next(outages, None)
         down = Unknown(outage.reason, outage.message) if outage else None
         previous, self._views, failures = self._views, {}, 0
-        for version in swarm.mirrors:
+        for version in swarm.versions:
             if version.leased is None or not self._is_tracked(version):
                 continue
             view, now = previous.get(version.id), clock()
@@ -129,25 +137,29 @@ class Lookups:
             elif view is None or view.is_outdated(now):
                 between()
                 polled = vault.paths.get(version.identity.source)
-                view = look_at_generation(self._vault, version, now, polled)
-                if isinstance(view.lease, Unknown) and view.lease.away:
+                view = look_up_generation(self._vault, version, now, polled)
+                if isinstance(view.lease, Unknown) and view.lease.is_vault_unavailable:
                     failures += 1
-                    vault_is_down = failures >= MOST_HUNG or not self._vault.is_up()
+                    vault_is_down = failures >= MAX_TIMEOUTS_IN_A_ROW or not self._vault.is_up()
                     down = view.lease if vault_is_down else None
             self._views[version.id] = self._with_expiry(version.id, view)
 
-    def next_look(self, now: float) -> float | None:
+    def next_lookup_at(self, now: float) -> float | None:
         """Return the deadline for retrying unknown leases before they expire; None if none is."""
         times: list[float] = []
         for secret_id, view in self._views.items():
             if isinstance(view.lease, Life):
                 self._expiries[secret_id] = view.lease.ends
             elif isinstance(view.lease, Unknown) and self._expiries.get(secret_id, 0.0) > now:
-                times.append(now + max(LEAST_PAUSE, (self._expiries[secret_id] - now) / 4))
+                times.append(
+                    now + max(MIN_PAUSE_BETWEEN_ROUNDS, (self._expiries[secret_id] - now) / 4)
+                )
         self._expiries = {
             key: expiry for key, expiry in self._expiries.items() if key in self._views
         }
         return min(times, default=None)
+
+    next_look = next_lookup_at  # released name
 
     def _with_expiry(self, secret_id: str, view: GenerationView) -> GenerationView:
         """Return the view with the lease's last known expiry, if Vault gave no answer for it."""
@@ -159,3 +171,7 @@ class Lookups:
         leased = version.leased
         ours = version.instance == self._instance
         return ours and leased is not None and leased.is_tracked
+
+
+# Former names, which are released.
+Lookups = LeaseLookups

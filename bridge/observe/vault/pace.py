@@ -14,22 +14,22 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from bridge.model.configuration.settings import Settings
-from bridge.model.vault.folder import Unit
+from bridge.model.vault.folder import ReadUnit
 from bridge.model.vault.throttle import (  # noqa: F401 - earlier releases offer them here
     HALF_LIFE,
     LONGEST_GAP,
     PAUSE,
     Throttle,
 )
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
     is_in_kv,
+    is_slowed_at_rest,
     list_pause,
-    may_rest,
+    requests_with_listings,
     watch_period,
-    with_lists,
 )
 from bridge.sources.static.source import StaticRoles
 
@@ -38,18 +38,18 @@ QUIET_RPS = 2.0
 URGENT_RPS = 1.0
 """The part of ``QUIET_RPS`` that lease look-ups may claim, and likewise single static roles."""
 
-LOOKUPS = 0.25
+LOOKUP_SHARE_OF_RPS = 0.25
 """The share of ``max_rps`` that lease look-ups may use."""
 
 LOOKUP_PERIOD = 10.0
 """Fewest seconds between two rounds of lease look-ups, unless ``poll.interval`` is set."""
 
-RECENT = 60.0
+RECENT_CHANGE_SECONDS = 60.0
 """Seconds after a change, or after its rollout, during which a path is read more often."""
 
 
 @dataclass(frozen=True, slots=True)
-class Load:
+class PollLoad:
     """The number of requests needed to read everything once.
 
     Attributes:
@@ -74,24 +74,24 @@ class Load:
     certificates: int = field(default=0, kw_only=True)
 
     @property
-    def in_kv(self) -> int:
+    def kv_units(self) -> int:
         """The units that are no roles."""
         return self.units - self.urgent - self.roles
 
     @classmethod
-    def of(cls, units: Sequence[Unit], *, lists: int = 0, lookups: int = 0) -> Load:
+    def of(cls, units: Sequence[ReadUnit], *, lists: int = 0, lookups: int = 0) -> PollLoad:
         """Count the requests for these units."""
         sources = [unit.sources[0] for unit in units]
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
-        extra += sum(s.leased and s.ending != Ending.ROTATION for s in sources)
+        extra += sum(s.leased and s.ending != InvalidatedBy.ROTATION for s in sources)
         roles = sum(not is_in_kv(unit) for unit in units) - urgent
-        pairs = sum(not may_rest(unit) for unit in units) - urgent
+        pairs = sum(not is_slowed_at_rest(unit) for unit in units) - urgent
         return cls(len(units), urgent, extra, lists, lookups, roles=roles, pairs=pairs)
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class LoadShare:
     """A share of the load: so many requests in each period, which is in seconds."""
 
     subject: str
@@ -100,8 +100,8 @@ class Part:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Pace:
-    """Seconds between two reads of one item while idle, for each part of a ``Load``.
+class PollPeriods:
+    """Seconds between two reads of one item while idle, for each part of a ``PollLoad``.
 
     Attributes:
         period: The period of everything that has none of its own.
@@ -117,7 +117,7 @@ class Pace:
     lookups: float
     rps: float
     longest: float = 0.0
-    parts: tuple[Part, ...] = ()
+    parts: tuple[LoadShare, ...] = ()
 
 
 def period_at_rest(settings: Settings) -> float:
@@ -125,16 +125,16 @@ def period_at_rest(settings: Settings) -> float:
     return settings.poll_at_rest if settings.poll_interval is None else 0.0
 
 
-def pace_of(load: Load, settings: Settings) -> Pace:
+def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
     """Return the pace that ``poll`` and ``vault.max_rps`` give a load."""
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-    brisk = watch_period(interval, with_lists(load.units, load.lists), max_rps)
+    brisk = watch_period(interval, requests_with_listings(load.units, load.lists), max_rps)
     period = urgent = lookups = brisk
     plain = load.units - load.urgent + load.extra
     if interval is None:
         total = plain + load.urgent + load.lists + load.lookups
         even = max(brisk, min(total / QUIET_RPS, LONGEST_PERIOD))
-        share = min(URGENT_RPS, max_rps * LOOKUPS)
+        share = min(URGENT_RPS, max_rps * LOOKUP_SHARE_OF_RPS)
         urgent = max(SHORTEST_PERIOD, min(load.urgent / share, even))
         lookups = max(LOOKUP_PERIOD, min(load.lookups / share, even))
         spare_rps = QUIET_RPS - load.urgent / urgent - load.lookups / lookups
@@ -142,18 +142,18 @@ def pace_of(load: Load, settings: Settings) -> Pace:
         period = max(brisk, urgent, min(others, LONGEST_PERIOD)) if plain else urgent
     of_pairs = 2 * load.pairs
     definitions = load.roles + load.extra + load.certificates - of_pairs
-    longest = max(period, period_at_rest(settings)) if load.in_kv or definitions else period
+    longest = max(period, period_at_rest(settings)) if load.kv_units or definitions else period
     lists = max(longest, list_pause(load.lists, load.units, period, max_rps))
-    all_lookups = max(lookups, load.lookups / (max_rps * LOOKUPS))
+    all_lookups = max(lookups, load.lookups / (max_rps * LOOKUP_SHARE_OF_RPS))
     parts = (
-        Part("KV paths", load.in_kv, longest),
-        Part("subfolders of trees", load.lists, lists),
-        Part("roles", definitions, longest),
-        Part("pairs of static roles", of_pairs, period),
-        Part("single static roles", load.urgent, urgent),
-        Part("leases and certificates", load.lookups - load.certificates, all_lookups),
+        LoadShare("KV paths", load.kv_units, longest),
+        LoadShare("subfolders of trees", load.lists, lists),
+        LoadShare("roles", definitions, longest),
+        LoadShare("pairs of static roles", of_pairs, period),
+        LoadShare("single static roles", load.urgent, urgent),
+        LoadShare("leases and certificates", load.lookups - load.certificates, all_lookups),
     )
-    return Pace(
+    return PollPeriods(
         period=period,
         brisk=brisk,
         urgent=urgent,
@@ -172,16 +172,22 @@ class RecentChanges:
 
     def add(self, sources: Iterable[Source], now: float) -> None:
         """Record that these sources have changed."""
-        self._until.update(dict.fromkeys(sources, now + RECENT))
+        self._until.update(dict.fromkeys(sources, now + RECENT_CHANGE_SECONDS))
 
     def extend(self, rolling: Iterable[Source], now: float) -> None:
         """Keep changed sources recent for as long as they are being rolled out."""
         self.add((source for source in rolling if source in self._until), now)
 
-    def period(self, unit: Unit, now: float) -> float | None:
+    def period(self, unit: ReadUnit, now: float) -> float | None:
         """Return the seconds until a unit's next read; None if it has no recent change."""
         if self._until.keys().isdisjoint(unit):
             return None
         for source in [source for source, until in self._until.items() if until <= now]:
             del self._until[source]
         return max(SHORTEST_PERIOD, len(self._until) / QUIET_RPS)
+
+
+# Former names, which are released.
+Load = PollLoad
+Pace = PollPeriods
+pace_of = poll_periods_for

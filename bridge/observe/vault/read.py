@@ -7,19 +7,19 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from bridge.errors import NOT_UNDERSTOOD, LoginRefused, VaultRefused, VaultUnreachable
+from bridge.errors import PARSE_ERRORS, LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Fate, GenerationView, Gone, Leased, custody_meta
+from bridge.model.stored.leased import GenerationView, Gone, Leased, LookupResult, custody_meta
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import instant
-from bridge.model.vault.folder import Apart, Unit
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, IssuerDocument, Life, Unknown, Unreadable
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.cache import VaultAnswers
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
 _NANO = 1_000_000_000
 _FOR_EVER = 10 * 365 * 86400.0
@@ -27,7 +27,7 @@ _FOR_EVER = 10 * 365 * 86400.0
 Json = Mapping[str, Any]
 
 
-def look_at_vault(vault: Vault, units: Units, now: float) -> VaultView:
+def read_vault_view(vault: Vault, units: ReadUnits, now: float) -> VaultView:
     """Read every path and role once, and return the view.
 
     If Vault as a whole does not answer, the remaining reads are skipped.
@@ -36,20 +36,20 @@ def look_at_vault(vault: Vault, units: Units, now: float) -> VaultView:
         units: The units to read; updated with those that cannot be read together.
     """
     answers = VaultAnswers(units.sources)
-    pending = deque(units.at(now))
+    pending = deque(units.units_at(now))
     while pending and not answers.down:
         unit = pending.popleft()
-        unit_answers = look_at(vault, unit, patient=answers.patient)
-        if isinstance(unit_answers, Apart):
-            units.learn(unit, unit_answers, now)
+        unit_answers = read_unit(vault, unit, patient=answers.may_retry_at_once)
+        if isinstance(unit_answers, UnbatchedReason):
+            units.mark_unlistable(unit, unit_answers, now)
             unread = {source for other in (unit, *pending) for source in other}
-            pending = deque(other for other in units.at(now) if other.sources[0] in unread)
+            pending = deque(other for other in units.units_at(now) if other.sources[0] in unread)
         else:
-            answers.note(unit_answers, now, now, up=is_up_after(vault, unit_answers))
+            answers.store(unit_answers, now, now, up=is_vault_up_given(vault, unit_answers))
     return answers.view(0.0)
 
 
-def is_up_after(vault: Vault, answers: Mapping[Source, Document | Unreadable]) -> bool:
+def is_vault_up_given(vault: Vault, answers: Mapping[Source, Document | Unreadable]) -> bool:
     """Return whether Vault as a whole is up; query it only if an answer suggests an outage."""
     suspects_outage = any(
         isinstance(answer, Unreadable) and answer.everywhere for answer in answers.values()
@@ -57,9 +57,9 @@ def is_up_after(vault: Vault, answers: Mapping[Source, Document | Unreadable]) -
     return not suspects_outage or vault.is_up()
 
 
-def look_at(
-    vault: Vault, unit: Unit, *, patient: bool
-) -> Mapping[Source, Document | Unreadable] | Apart:
+def read_unit(
+    vault: Vault, unit: ReadUnit, *, patient: bool
+) -> Mapping[Source, Document | Unreadable] | UnbatchedReason:
     """Return the answer for each source of a unit, or why they cannot be read together.
 
     Args:
@@ -67,28 +67,28 @@ def look_at(
     """
     first, *_ = unit
     if unit.folder is None:
-        return {first: _read_source(vault, first, patient=patient)}
+        return {first: _read_source(vault, first, retry=patient)}
     try:
         listed = kind_of(first).look_together(vault, unit, patient=patient)
     except (VaultUnreachable, LoginRefused):
         # Read one source alone. If that fails too, Vault is unavailable, not only the list.
-        answer = _read_source(vault, first, patient=False)
-        if isinstance(answer, Unreadable) and answer.away:
+        answer = _read_source(vault, first, retry=False)
+        if isinstance(answer, Unreadable) and answer.is_vault_unavailable:
             return dict.fromkeys(unit, answer)
-        return Apart.NO_ANSWER
-    if isinstance(listed, Apart):
+        return UnbatchedReason.NO_ANSWER
+    if isinstance(listed, UnbatchedReason):
         return listed
     answers: dict[Source, Document | Unreadable] = {}
     for source in unit:
         # A source that the list omits or garbles is read alone: only the path's own answer proves
         # that it is missing (I9), or shows what is wrong (I8).
-        answers[source] = listed.get(source) or _read_source(vault, source, patient=patient)
+        answers[source] = listed.get(source) or _read_source(vault, source, retry=patient)
     return answers
 
 
-def _read_source(vault: Vault, source: Source, *, patient: bool) -> Document | Unreadable:
+def _read_source(vault: Vault, source: Source, *, retry: bool) -> Document | Unreadable:
     try:
-        return kind_of(source).look(vault, source, patient=patient)
+        return kind_of(source).look(vault, source, patient=retry)
     except VaultUnreachable as error:
         return Unreadable(
             Reason.VAULT_UNREACHABLE,
@@ -101,13 +101,13 @@ def _read_source(vault: Vault, source: Source, *, patient: bool) -> Document | U
         return Unreadable(Reason.LOGIN_REFUSED, str(error), error.everywhere)
     except VaultRefused as error:
         return Unreadable(Reason(error.reason), str(error))
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return Unreadable(
             Reason.VAULT_UNREACHABLE, f"Vault's metadata of {source} is not understood"
         )
 
 
-def look_at_generation(
+def look_up_generation(
     vault: Vault, version: SecretVersion, now: float, polled: Document | Unreadable | None = None
 ) -> GenerationView:
     """Look up a generation's lease, and the custody token that holds it.
@@ -123,7 +123,7 @@ def look_at_generation(
     if leased is None:
         raise AssertionError("only generations are looked at")
     source = version.identity.source
-    expires = source.ending == Ending.EXPIRY
+    expires = source.ending == InvalidatedBy.EXPIRY
     if version.lease_role is None and not expires:
         message = f"the lease that {version.docker_name} names is not one of {leased.role}"
         foreign = Unknown(Reason.FOREIGN_LEASE, message, foreign=True)
@@ -133,8 +133,10 @@ def look_at_generation(
         elsewhere = Unknown(Reason.UNMAPPED, message)
         return GenerationView(now, elsewhere, elsewhere)
     if expires:
-        fate = _unknown_on_error(lambda: _certificate_fate(vault, version, leased, now, polled))
-        return GenerationView(now, fate, fate)
+        lookup_result = _unknown_on_error(
+            lambda: _look_up_certificate(vault, version, leased, now, polled)
+        )
+        return GenerationView(now, lookup_result, lookup_result)
     lease = _look_up(lambda: vault.leases.lease(leased.lease), now)
     if isinstance(lease, Unknown):
         return GenerationView(now, lease, lease)
@@ -146,15 +148,17 @@ def look_at_generation(
     return GenerationView(now, lease, custody)
 
 
-def _certificate_fate(
+def _look_up_certificate(
     vault: Vault,
     version: SecretVersion,
     leased: Leased,
     now: float,
     polled: Document | Unreadable | None,
-) -> Fate:
+) -> LookupResult:
     source = version.identity.source
-    started, expiry = (instant(at) / _NANO for at in (version.identity.created, leased.expires))
+    started, expiry = (
+        parse_nanoseconds(at) / _NANO for at in (version.identity.created, leased.expires)
+    )
     if expiry <= now or kind_of(source).is_revoked(vault, source, leased):
         return Gone()
     life = Life(
@@ -168,17 +172,17 @@ def _certificate_fate(
 
 def _look_up(
     fetch: Callable[[], Json | None], now: float, is_ours: Callable[[Json], bool] = lambda _: True
-) -> Fate:
-    def read() -> Fate:
+) -> LookupResult:
+    def read() -> LookupResult:
         raw = fetch()
         if raw is None:
             return Gone()
-        return replace(read_life(raw, now), foreign=not is_ours(raw))
+        return replace(parse_lifetime(raw, now), foreign=not is_ours(raw))
 
     return _unknown_on_error(read)
 
 
-def _unknown_on_error(read: Callable[[], Fate]) -> Fate:
+def _unknown_on_error(read: Callable[[], LookupResult]) -> LookupResult:
     try:
         return read()
     except VaultUnreachable as error:
@@ -187,21 +191,21 @@ def _unknown_on_error(read: Callable[[], Fate]) -> Fate:
         return Unknown(Reason.LOGIN_REFUSED, str(error))
     except VaultRefused as error:
         return Unknown(Reason(error.reason), str(error))
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         return Unknown(Reason.VAULT_UNREACHABLE, "Vault's answer on a lease is not understood")
 
 
-def read_life(raw: Json, now: float) -> Life:
+def parse_lifetime(raw: Json, now: float) -> Life:
     """Parse Vault's answer for a lease or a token, which use the same fields for their times."""
     ttl = float(raw["ttl"])
     if not raw.get("expire_time"):  # such as a root token, which has no issue_time either
         return Life(
             started=now, ends=now + _FOR_EVER, granted=_FOR_EVER, renewed=True, period=_FOR_EVER
         )
-    issued, revoke_error = instant(raw["issue_time"]), str(raw.get("revoke_error") or "")
-    expiry = instant(raw["expire_time"])
+    issued, revoke_error = parse_nanoseconds(raw["issue_time"]), str(raw.get("revoke_error") or "")
+    expiry = parse_nanoseconds(raw["expire_time"])
     renewal = raw.get("last_renewal")
-    granted_at = instant(renewal) if renewal else issued
+    granted_at = parse_nanoseconds(renewal) if renewal else issued
     return Life(
         started=now + ttl - (expiry - issued) / _NANO,
         ends=now + ttl,
@@ -212,3 +216,11 @@ def read_life(raw: Json, now: float) -> Life:
         failed=revoke_error,
         renewable=raw.get("renewable") is not False,
     )
+
+
+# Former names, which are released.
+look_at_vault = read_vault_view
+is_up_after = is_vault_up_given
+look_at = read_unit
+look_at_generation = look_up_generation
+read_life = parse_lifetime

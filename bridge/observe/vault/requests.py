@@ -6,23 +6,23 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from bridge.errors import NOT_UNDERSTOOD, Cancelled, VaultError, VaultRefused, VaultUnreachable
+from bridge.errors import PARSE_ERRORS, Cancelled, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.logs import logger, where
+from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
 from bridge.sources.kv.metadata import read_document
 
 PERIOD = 2.0
 """Seconds between two reads."""
 
-RETRY = 10.0
+REQUEST_READ_RETRY_SECONDS = 10.0
 """Seconds until a read that failed is repeated."""
 
-FRESH = 2.0
+FRESH_READ_TIMEOUT = 2.0
 """Most seconds that a cycle waits for a fresh read."""
 
 NO_VERSIONS = KvDocument("", 0, {})
@@ -36,7 +36,7 @@ def read_versions(vault: Vault, path: Source) -> KvDocument:
         if error.reason != Reason.PATH_MISSING:
             raise
         return NO_VERSIONS
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         raise VaultUnreachable(f"Vault's answer for {path} is not understood") from None
 
 
@@ -77,11 +77,13 @@ class RequestWatcher:
             now = boot_clock()
             if not self._active:
                 self._active, self._due, fresh = True, now, True
-            hangs = self._reading_since is not None and now - self._reading_since > FRESH
+            hangs = (
+                self._reading_since is not None and now - self._reading_since > FRESH_READ_TIMEOUT
+            )
             if fresh and not hangs and _may_read_again(self._latest):
                 self._due = now
                 self._changed.notify_all()
-                self._changed.wait_for(lambda: self._latest_began >= now, FRESH)
+                self._changed.wait_for(lambda: self._latest_began >= now, FRESH_READ_TIMEOUT)
             return self._latest
 
     def pause(self) -> None:
@@ -111,9 +113,9 @@ class RequestWatcher:
             except Cancelled:
                 break
             except Exception as error:  # noqa: BLE001 - polling must survive any error
-                logger().error(Event.VAULT_WATCH_FAILED, error=where(error))
+                logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
                 answer = VaultUnreachable("the read has failed")
-            if self._end_read(answer, began):
+            if self._finish_read(answer, began):
                 wake()
         vault.disconnect()
 
@@ -128,13 +130,15 @@ class RequestWatcher:
                 self._changed.wait(self._due - now if self._active else None)
         return None
 
-    def _end_read(self, answer: KvDocument | VaultError, began: float) -> bool:
+    def _finish_read(self, answer: KvDocument | VaultError, began: float) -> bool:
         """Keep an answer; return whether it differs from the previous one."""
         with self._changed:
             is_news = repr(answer) != repr(self._latest)
             self._latest, self._latest_began, self._reading_since = answer, began, None
             if isinstance(answer, VaultError):
-                self._due = boot_clock() + max(RETRY, getattr(answer, "retry_after", 0.0))
+                self._due = boot_clock() + max(
+                    REQUEST_READ_RETRY_SECONDS, getattr(answer, "retry_after", 0.0)
+                )
             self._changed.notify_all()
         return is_news
 

@@ -15,8 +15,8 @@ import heapq
 from collections.abc import Collection, Iterable, Sequence
 
 from bridge.model.backoff import backoff_delay
-from bridge.model.vault.folder import Unit
-from bridge.model.versions.source import Ending, Source
+from bridge.model.vault.folder import ReadUnit
+from bridge.model.versions.source import InvalidatedBy, Source
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
@@ -37,54 +37,56 @@ class VaultSchedule:
         at_rest: A longer period for all units but static roles.
 
     Attributes:
-        away: Whether Vault as a whole is unavailable.
-        resumes: The time of the next attempt while Vault is unavailable.
+        is_vault_unavailable: Whether Vault as a whole is unavailable.
+        resumes_at: The time of the next attempt while Vault is unavailable.
     """
 
     def __init__(
         self,
-        units: Sequence[Unit],
+        units: Sequence[ReadUnit],
         period: float,
         offset: float,
         brisk: float | None = None,
         *,
         at_rest: float = 0.0,
     ) -> None:
-        self.away = False
-        self.resumes = 0.0
-        self._period, self._brisk = period, brisk or period
+        self.is_vault_unavailable = False
+        self.resumes_at = 0.0
+        self._period, self._fast_period = period, brisk or period
         self._at_rest = at_rest
-        self._repeat_at: dict[Unit, float] = {}
+        self._repeat_at: dict[ReadUnit, float] = {}
         self._offset = offset
         self._failures = 0
         self._probing = False
         self._not_before = 0.0
-        self._lay_out(units, {})
+        self._rebuild(units, {})
 
     @property
     def period(self) -> float:
         """Seconds between two requests for the same unit, without errors and ``at_rest``."""
         return self._period
 
-    def period_of(self, unit: Unit) -> float:
+    def period_of(self, unit: ReadUnit) -> float:
         """Return the seconds between two requests for this unit, without errors."""
-        return max(self._period, self._at_rest) if may_rest(unit) else self._period
+        return max(self._period, self._at_rest) if is_slowed_at_rest(unit) else self._period
 
     @property
     def count(self) -> int:
         """Number of units, which is the number of requests needed to read everything."""
         return len(self._units)
 
-    def due(self) -> float:
+    def next_due_at(self) -> float:
         """Return when the next request is due; infinity while all units are being read."""
-        if self.away:
-            return _NEVER if self._probing or not self._due else self.resumes
+        if self.is_vault_unavailable:
+            return _NEVER if self._probing or not self._due else self.resumes_at
         first = self._earliest()
         return _NEVER if first is None else max(self._due[first], self._not_before)
 
-    def take(self, now: float) -> Unit | None:
+    due = next_due_at  # released name
+
+    def take_due_unit(self, now: float) -> ReadUnit | None:
         """Return the unit to read now, and mark it as being read; None if nothing is due."""
-        if self.due() > now:
+        if self.next_due_at() > now:
             return None
         # An update may be waiting for a wanted unit, while a thousand preferred ones are overdue.
         urgent = self._due_among(self._wanted, now) or self._due_among(self._preferred, now)
@@ -93,61 +95,75 @@ class VaultSchedule:
             return None
         self._wanted.discard(number)
         self._due.pop(number, None)
-        self._probing = self.away
+        self._probing = self.is_vault_unavailable
         return self._units[number]
+
+    take = take_due_unit  # released name
 
     def _due_among(self, numbers: Iterable[int], now: float) -> list[int]:
         return [number for number in numbers if self._due.get(number, _NEVER) <= now]
 
-    def answered(self, unit: Unit, started: float, pause: float = 0.0) -> None:
+    def record_answer(self, unit: ReadUnit, started: float, pause: float = 0.0) -> None:
         """Schedule a unit's next read after an answer.
 
         Args:
             pause: Fewest seconds from this request to the next one.
         """
-        if self.away:
-            self.away = self._probing = False
+        if self.is_vault_unavailable:
+            self.is_vault_unavailable = self._probing = False
             self._failures = 0
-            self.all_due(started)
+            self.make_all_due(started)
         number, repeat_at = self._unit_of.get(unit.sources[0]), self._repeat_at.pop(unit, started)
         if number is not None and self._units[number] is unit:
             due = max(self._next_slot(number, started), started + pause)
             self._set_due(number, min(due, repeat_at) if repeat_at > started else due)
 
-    def failed(self, unit: Unit, now: float, retry_after: float) -> None:
+    answered = record_answer  # released name
+
+    def record_outage(self, unit: ReadUnit, now: float, retry_after: float) -> None:
         """Schedule the next attempt after Vault as a whole gave no answer.
 
         Args:
             retry_after: Vault's ``Retry-After``, in seconds.
         """
         if retry_after:
-            self.rest(now + retry_after)
+            self.pause_until(now + retry_after)
         # Requests that were in flight when the outage began count as one failure.
-        if not self.away or self._probing:
+        if not self.is_vault_unavailable or self._probing:
             self._failures += 1
-            pause = backoff_delay(self._failures, 2 * self._brisk, max(self._brisk, LONGEST_PAUSE))
-            self.resumes = now + pause
-        self.resumes = max(self.resumes, self._not_before)
-        self.away, self._probing = True, False
+            pause = backoff_delay(
+                self._failures, 2 * self._fast_period, max(self._fast_period, LONGEST_PAUSE)
+            )
+            self.resumes_at = now + pause
+        self.resumes_at = max(self.resumes_at, self._not_before)
+        self.is_vault_unavailable, self._probing = True, False
         number = self._unit_of.get(unit.sources[0])
         if number is not None:
             self._set_due(number, now)
 
-    def rest(self, until: float) -> None:
+    failed = record_outage  # released name
+
+    def pause_until(self, until: float) -> None:
         """Send no request before ``until``."""
         self._not_before = max(self._not_before, until)
 
-    def hurry(self, when: float) -> None:
-        """During an outage, retry by ``when``, but not before Vault's ``Retry-After``."""
-        if self.away:
-            self.resumes = min(self.resumes, max(when, self._not_before))
+    rest = pause_until  # released name
 
-    def prefer(self, sources: Iterable[Source]) -> None:
+    def retry_by(self, when: float) -> None:
+        """During an outage, retry by ``when``, but not before Vault's ``Retry-After``."""
+        if self.is_vault_unavailable:
+            self.resumes_at = min(self.resumes_at, max(when, self._not_before))
+
+    hurry = retry_by  # released name
+
+    def prioritize(self, sources: Iterable[Source]) -> None:
         """Give these sources priority among the due ones, until the next call."""
         self._preferred.clear()
         self._preferred.update(self._unit_of[s] for s in sources if s in self._unit_of)
 
-    def want(self, sources: Iterable[Source], when: float, *, first: bool = True) -> None:
+    prefer = prioritize  # released name
+
+    def read_by(self, sources: Iterable[Source], when: float, *, first: bool = True) -> None:
         """Read these sources by ``when``; a request in flight that is older does not count.
 
         Args:
@@ -165,17 +181,23 @@ class VaultSchedule:
             elif self._due[number] > when:
                 self._set_due(number, when)
 
-    def all_due(self, now: float) -> None:
+    want = read_by  # released name
+
+    def make_all_due(self, now: float) -> None:
         """Make every unit due that is not in flight, in the order of the units.
 
         This also applies during an outage, but not before Vault's ``Retry-After``.
         """
-        self.hurry(now)
+        self.retry_by(now)
         for number in self._due:
             self._due[number] = now
         self._heap = [(now, number) for number in sorted(self._due)]
 
-    def lay_out(self, units: Sequence[Unit], period: float, brisk: float | None = None) -> None:
+    all_due = make_all_due  # released name
+
+    def set_units(
+        self, units: Sequence[ReadUnit], period: float, brisk: float | None = None
+    ) -> None:
         """Replace the units; each source keeps its due time.
 
         A unit in flight stays in flight, so that a list of very many folders is not started twice.
@@ -188,14 +210,16 @@ class VaultSchedule:
             for numbers in (self._wanted, self._preferred)
         )
         in_flight = {id(unit) for n, unit in enumerate(self._units) if n not in self._due}
-        self._period, self._brisk = period, brisk or period
-        self._lay_out(units, due, in_flight)
+        self._period, self._fast_period = period, brisk or period
+        self._rebuild(units, due, in_flight)
         self._wanted.update(self._unit_of[s] for s in wanted if s in self._unit_of)
         self._preferred.update(self._unit_of[s] for s in preferred if s in self._unit_of)
 
-    def _lay_out(
+    lay_out = set_units  # released name
+
+    def _rebuild(
         self,
-        units: Sequence[Unit],
+        units: Sequence[ReadUnit],
         due: dict[Source, float],
         in_flight: Collection[int] = frozenset(),
     ) -> None:
@@ -221,7 +245,7 @@ class VaultSchedule:
         """Return the time of a unit's next slot, at least half a brisk period after a request."""
         period = self.period_of(self._units[number])
         slot = (self._offset + number / len(self._units)) % 1.0 * period
-        periods = (started + self._brisk / 2 - slot) // period + 1
+        periods = (started + self._fast_period / 2 - slot) // period + 1
         return slot + periods * period
 
     def _set_due(self, number: int, when: float) -> None:
@@ -229,25 +253,27 @@ class VaultSchedule:
         heapq.heappush(self._heap, (when, number))
 
 
-def is_in_kv(unit: Unit) -> bool:
+def is_in_kv(unit: ReadUnit) -> bool:
     """Return whether a unit is a KV path, a folder of them or a tree, as opposed to a role."""
     return not unit.sources[0].leased
 
 
-def may_rest(unit: Unit) -> bool:
+def is_slowed_at_rest(unit: ReadUnit) -> bool:
     """Return whether ``at_rest`` slows a unit. Only its poll shows a static role's rotation."""
-    return is_in_kv(unit) or unit.sources[0].ending != Ending.ROTATION
+    return is_in_kv(unit) or unit.sources[0].ending != InvalidatedBy.ROTATION
 
 
 def watch_period(interval: float | None, units: int, max_rps: float) -> float:
-    """Return the seconds between two requests for one path, before ``pace_of`` slows ``auto``.
+    """Return the seconds between two requests for one path.
+
+    For ``auto``, ``poll_periods_for`` may lengthen the result.
 
     Args:
         interval: The configured value. None: as often as half of ``max_rps`` allows, with
             ``SHORTEST_PERIOD`` and ``LONGEST_PERIOD`` as limits.
         units: Number of requests needed to read everything.
     """
-    least = units / (max_rps * MOST_OF_RPS)
+    least = units / (max_rps * MAX_POLL_SHARE_OF_RPS)
     if interval is None:
         interval = min(max(units / (max_rps / 2), SHORTEST_PERIOD), LONGEST_PERIOD)
     return max(interval, least)
@@ -256,17 +282,17 @@ def watch_period(interval: float | None, units: int, max_rps: float) -> float:
 def list_pause(requests: int, units: int, period: float, max_rps: float) -> float:
     """Return the seconds between two listings of trees, which use the rate that polls leave.
 
-    That is at least a third of the rate; see ``with_lists``.
+    That is at least a third of the rate; see ``requests_with_listings``.
 
     Args:
         requests: Number of requests that all listings take.
         units: As for ``watch_period``, which returned the period.
     """
-    most = max_rps * MOST_OF_RPS
+    most = max_rps * MAX_POLL_SHARE_OF_RPS
     return requests / max(most - units / period, most / 3)
 
 
-def with_lists(units: int, requests: int) -> int:
+def requests_with_listings(units: int, requests: int) -> int:
     """Return the request count that sets the period; listings make up at most a third of it.
 
     So a tree with very many folders is listed rarely, and does not slow down other paths.
@@ -276,5 +302,9 @@ def with_lists(units: int, requests: int) -> int:
 
 SHORTEST_PERIOD = 1.0
 LONGEST_PERIOD = 30.0
-MOST_OF_RPS = 0.75
+MAX_POLL_SHARE_OF_RPS = 0.75
 """Largest share of ``max_rps`` for polling; the rest is for leases."""
+
+
+# Former names, which are released.
+with_lists = requests_with_listings

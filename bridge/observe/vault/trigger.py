@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.errors import NOT_UNDERSTOOD, VaultRefused, VaultUnreachable
+from bridge.errors import PARSE_ERRORS, VaultRefused, VaultUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Trigger
 from bridge.model.reasons import Reason
@@ -24,12 +24,12 @@ from bridge.sources.kv.source import KvPath
 PERIOD = 1.0
 """Seconds between two reads."""
 
-MOST_VERSIONS = 10
+MAX_VERSIONS_PER_POLL = 10
 """Most versions that one poll reads, which is as many as Vault keeps by default."""
 
 
 @dataclass(frozen=True, slots=True)
-class Writes:
+class TriggerWrites:
     """The writes to the trigger since the previous poll.
 
     Attributes:
@@ -50,7 +50,7 @@ class TriggerReader:
         self._path = KvPath(namespace, trigger.mount, trigger.path)
         self._version, self._created = 0, ""
 
-    def poll(self, vault: Vault) -> Writes | None:
+    def poll(self, vault: Vault) -> TriggerWrites | None:
         """Return the new writes, if any. Raises ``VaultError``; the next poll then returns them."""
         path = self._path
         try:
@@ -62,16 +62,16 @@ class TriggerReader:
                 raise
             self._version = 0
             return None
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             raise VaultUnreachable(f"Vault's answer for {path} is not understood") from None
         if (version, created) == (self._version, self._created):
             return None
         written = [_listed_paths(newest)]
-        complete = 0 < version - self._version <= MOST_VERSIONS
+        complete = 0 < version - self._version <= MAX_VERSIONS_PER_POLL
         if complete:
             written += (self._names_in_missed(vault, n) for n in range(self._version + 1, version))
         self._version, self._created = version, created
-        return Writes(created, frozenset().union(*written), not (complete and all(written)))
+        return TriggerWrites(created, frozenset().union(*written), not (complete and all(written)))
 
     def _names_in_missed(self, vault: Vault, version: int) -> set[str]:
         try:
@@ -87,7 +87,7 @@ class _OpenWrite:
     unread: list[Source]
 
 
-class Questions:
+class PendingTriggerWrites:
     """Tracks each write to the trigger until its sources were read again (I16).
 
     Attributes:
@@ -101,19 +101,22 @@ class Questions:
         self._open: deque[_OpenWrite] = deque()
         self._read: set[Source] = set()
 
-    def with_rotated(self, named: list[Source]) -> list[Source]:
+    def with_rotated_roles(self, named: list[Source]) -> list[Source]:
         """Add the roles whose ``rotate_on`` is named: that path stands for their credentials."""
         paths = set(named)
         return named + [role for rotate_on, role in self._rotations if rotate_on in paths]
 
+    with_rotated = with_rotated_roles  # released name
+
     def add(self, created: str, sources: Iterable[Source], now: float) -> None:
         """Track a write that was just observed."""
         unread = set(sources)
-        if len(self._open) >= MOST_VERSIONS:  # merge writes, as when only the trigger is readable
+        # merge writes, as when only the trigger is readable
+        if len(self._open) >= MAX_VERSIONS_PER_POLL:
             unread.update(self._open.pop().unread)
         self._open.append(_OpenWrite(created, now, list(unread)))
 
-    def settle(self, was_read_since: Callable[[Source, float], bool]) -> bool:
+    def close_completed(self, was_read_since: Callable[[Source, float], bool]) -> bool:
         """Close the writes whose sources were read, in their order; return whether any was."""
         before = self.answered
         while self._open:
@@ -124,6 +127,8 @@ class Questions:
                 break
             self.answered = self._open.popleft().created
         return self.answered != before
+
+    settle = close_completed  # released name
 
     def take_sources(self) -> set[Source]:
         """Return the sources that were read for a write since the previous call."""
@@ -143,7 +148,7 @@ def _listed_paths(version: Mapping[str, Any]) -> set[str]:
     return {path.strip().strip("/") for path in paths} - {""}
 
 
-def named(names: Collection[str], sources: Collection[Source]) -> list[Source]:
+def sources_named_by(names: Collection[str], sources: Collection[Source]) -> list[Source]:
     """Return the sources that are named, or lie in a named folder.
 
     A tree is included if a name in it is not among the sources, since that path may be new. Other
@@ -167,3 +172,9 @@ def _is_named(source: Source, paths: set[str], unknown: set[str]) -> bool:
         return any(path.startswith(source.place) for path in unknown)
     # A role has several paths: creds/, roles/, static-creds/, rotate-role/.
     return source.leased and any(source.holds_role(path.rpartition("/")[2]) for path in paths)
+
+
+# Former names, which are released.
+Writes = TriggerWrites
+Questions = PendingTriggerWrites
+named = sources_named_by

@@ -17,37 +17,37 @@ from bridge.errors import Cancelled, VaultError, VaultUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.events import Event
-from bridge.model.vault.folder import Apart, Unit
+from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.throttle import PAUSE, Throttle
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
-from bridge.observe.vault.cache import Seen, VaultAnswers, is_away
-from bridge.observe.vault.pace import Load, RecentChanges, pace_of, period_at_rest
-from bridge.observe.vault.read import is_up_after, look_at
-from bridge.observe.vault.schedule import MOST_OF_RPS, VaultSchedule, list_pause
+from bridge.observe.vault.cache import AnswersBySource, VaultAnswers, means_vault_unavailable
+from bridge.observe.vault.pace import PollLoad, RecentChanges, period_at_rest, poll_periods_for
+from bridge.observe.vault.read import is_vault_up_given, read_unit
+from bridge.observe.vault.schedule import MAX_POLL_SHARE_OF_RPS, VaultSchedule, list_pause
 from bridge.runtime.clock import Clock
-from bridge.runtime.logs import logger, where
+from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 
-FIRST_LOOK = 2.0
+FIRST_READ_TIMEOUT = 2.0
 """Most seconds that a cycle waits for missing answers.
 
 The first read of several hundred paths takes longer; meanwhile the bridge acts on those it has.
 """
 
-NEWS_GAP = 1.0
+FIRST_READ_WAKEUP_GAP = 1.0
 """Seconds between two wakeups of the loop for paths that are read for the first time."""
 
-STAND_IN = 0.25
+BACKUP_THREAD_DELAY = 0.25
 """Seconds a request must be overdue before a second thread sends it; twice that for a third."""
 
 LONGEST_HOLD_BACK = 5.0
 """Most seconds for which a change that may be one of many is held back."""
 
-RETRY = 2.0
+PATH_RETRY_SECONDS = 2.0
 """Most seconds until a path is read again after its first transient error."""
 
 TRIGGER_RETRY = 10.0
@@ -60,8 +60,8 @@ _SIGNAL_GAP = 0.05
 class VaultWatcher:
     """Keeps the latest answer for each configured path and role.
 
-    Within ``watching`` it reads them in background threads; otherwise ``catch_up`` reads them in
-    the caller's thread.
+    Within ``watching`` it reads them in background threads; otherwise ``read_all_due`` reads them
+    in the caller's thread.
 
     Args:
         vault: The session of the cycle.
@@ -85,15 +85,15 @@ class VaultWatcher:
 
         # The sources to read, grouped into one unit for each request.
         self._sources = desired.sources
-        self._units = Units(self._sources)
+        self._units = ReadUnits(self._sources)
         self._logins = 0  # the session's count when the grouping last changed
-        units = self._units.at(clock.boot())
+        units = self._units.units_at(clock.boot())
 
         # The pace, which leaves room for the listings of trees and the look-ups of leases.
         self._max_rps = settings.vault.max_rps
         self._list_requests = 0
         self._lookups = 0
-        self._pace = pace_of(Load.of(units), settings)
+        self._pace = poll_periods_for(PollLoad.of(units), settings)
         offset = random.random()  # noqa: S311 - no secret depends on it
         self._schedule = VaultSchedule(
             units, self._pace.period, offset, self._pace.brisk, at_rest=period_at_rest(settings)
@@ -104,7 +104,7 @@ class VaultWatcher:
         self._rate_limited: Callable[[], list[str]] = getattr(vault, "take_rate_limited", list)
 
         # The answers.
-        self._answers = VaultAnswers(self._sources, _hold_back(self._pace.brisk))
+        self._answers = VaultAnswers(self._sources, _hold_back_seconds(self._pace.brisk))
         self._has_changed = False
         self._failing: set[Source] = set()  # the first source of each unit whose last read failed
         self._stale: set[Source] = set()  # callers wait until these are read after _fresh_from
@@ -112,7 +112,7 @@ class VaultWatcher:
         self._confirming: frozenset[Source] = frozenset()  # an update waits for these
 
         # The trigger.
-        self._questions = trigger.Questions(desired)
+        self._trigger_writes = trigger.PendingTriggerWrites(desired)
         self._trigger_named: set[Source] = set()
         self._lookups_requested = False
 
@@ -127,14 +127,14 @@ class VaultWatcher:
         self._wake: Callable[[], object] = lambda: None
         self._woken_at = 0.0
         self._first_read_announced = False
-        self._first_read_timeout = FIRST_LOOK
+        self._first_read_timeout = FIRST_READ_TIMEOUT
 
     # --- called by the cycle ----------------------------------------------------------------------
 
     @property
     def period(self) -> float:
         """Seconds between two requests for one path, as far as ``max_rps`` and Vault allow."""
-        throttled = self._schedule.count * self._throttle.gap(self._clock.boot())
+        throttled = self._schedule.count * self._throttle.min_poll_gap(self._clock.boot())
         return max(self._pace.longest, throttled)
 
     @property
@@ -147,7 +147,7 @@ class VaultWatcher:
         with self._changed:
             if requests != self._lookups:
                 self._lookups = requests
-                self._lay_out(self._clock.boot())
+                self._rebuild_schedule(self._clock.boot())
             return self._pace.lookups
 
     def take_changed(self) -> bool:
@@ -157,38 +157,42 @@ class VaultWatcher:
             self._has_changed = False
             return changed
 
-    def take_lookups_asked(self) -> bool:
+    def take_lookups_requested(self) -> bool:
         """Return whether the trigger has named a role since the previous call."""
         with self._changed:
             requested = self._lookups_requested
             self._lookups_requested = False
             return requested
 
+    take_lookups_asked = take_lookups_requested  # released name
+
     def take_triggered(self) -> set[Source]:
         """Return the sources that were read for the trigger since the previous call."""
         with self._changed:
-            return self._questions.take_sources()
+            return self._trigger_writes.take_sources()
 
     @property
-    def due(self) -> float | None:
+    def next_due_at(self) -> float | None:
         """The time of the next request, on the boot clock; None while threads poll."""
         with self._changed:
-            return None if self._threads_running else self._schedule.due()
+            return None if self._threads_running else self._schedule.next_due_at()
+
+    due = next_due_at  # released name
 
     def view(self) -> VaultView:
         """Return the cached state of Vault."""
         with self._changed:
-            ahead = self._clock.ahead
+            ahead = self._clock.boot_offset
             retry_at = None
             if self._answers.down:
-                retry_at = self._schedule.resumes + ahead
+                retry_at = self._schedule.resumes_at + ahead
             view = self._answers.view(ahead, retry_at)
-            self._questions.settle(self._answers.was_read_since)
-            if self._questions.answered:
-                return replace(view, triggered=self._questions.answered)
+            self._trigger_writes.close_completed(self._answers.was_read_since)
+            if self._trigger_writes.answered:
+                return replace(view, triggered=self._trigger_writes.answered)
             return view
 
-    def told(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
+    def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state for a local command; None while no threads poll.
 
         If all paths can be read within the timeout, they are, since the command would have read
@@ -201,12 +205,14 @@ class VaultWatcher:
         with self._changed:
             if not (self._active and self._threads_running):
                 return None
-            requests_in_time = timeout * self._max_rps * MOST_OF_RPS
+            requests_in_time = timeout * self._max_rps * MAX_POLL_SHARE_OF_RPS
             if self._schedule.count <= requests_in_time:
                 self._await_answers(self._sources, timeout)
             else:
                 self._await_answers(refresh, timeout)
         return self.view()
+
+    told = vault_snapshot  # released name
 
     def read_again(
         self, sources: Collection[Source], timeout: float, *, delay: float = 0.0
@@ -220,12 +226,12 @@ class VaultWatcher:
             if self._threads_running:
                 self._answered.wait_for(lambda: self._answers.down, delay)
                 self._confirming = frozenset(sources)
-                self._schedule.want(sources, -1.0)  # the earliest due time goes first
+                self._schedule.read_by(sources, -1.0)  # the earliest due time goes first
                 self._await_answers(sources, timeout)
                 self._confirming = frozenset()
                 return
-            self._schedule.want(sources, self._clock.boot())
-        self.catch_up()
+            self._schedule.read_by(sources, self._clock.boot())
+        self.read_all_due()
 
     def _await_answers(self, sources: Collection[Source], timeout: float) -> None:
         """Have the threads read these sources now, and wait for them. Needs the lock."""
@@ -233,7 +239,7 @@ class VaultWatcher:
         self._fresh_from = began
         # Keep the sources that another caller may still be waiting for.
         self._stale = set(self._sources).intersection((*sources, *self._stale))
-        self._schedule.want(self._stale, began)
+        self._schedule.read_by(self._stale, began)
         self._changed.notify_all()
         while self._stale and not self._answers.down:
             remaining = began + timeout - self._clock.boot()
@@ -244,20 +250,24 @@ class VaultWatcher:
         if self._answers.release(inf):
             self._wake()
 
-    def want(self, sources: Iterable[Source], seconds: float) -> None:
+    def read_within(self, sources: Iterable[Source], seconds: float) -> None:
         """Read these sources within ``seconds``, and wake the loop with the answers."""
         wanted = list(sources)
         with self._changed:
             self._answers.expect(wanted)
-            self._schedule.want(wanted, self._clock.boot() + seconds)
+            self._schedule.read_by(wanted, self._clock.boot() + seconds)
             self._changed.notify_all()
 
-    def prefer(self, sources: Iterable[Source]) -> None:
+    want = read_within  # released name
+
+    def prioritize(self, sources: Iterable[Source]) -> None:
         """Give these sources priority among the due ones, since they are being rolled out."""
         rolling = list(sources)
         with self._changed:
-            self._schedule.prefer(rolling)
+            self._schedule.prioritize(rolling)
             self._recent.extend(rolling, self._clock.boot())
+
+    prefer = prioritize  # released name
 
     def forget(self, sources: Iterable[Source]) -> None:
         """Drop the answers for some paths, and read them at once."""
@@ -265,37 +275,39 @@ class VaultWatcher:
         with self._changed:
             now = self._forget(forgotten)
             self._answers.expect(forgotten)
-            self._schedule.want(forgotten, now)
+            self._schedule.read_by(forgotten, now)
 
     def forget_all(self) -> None:
         """Drop all answers, and read everything at once."""
         with self._changed:
-            self._schedule.all_due(self._forget(self._sources))
+            self._schedule.make_all_due(self._forget(self._sources))
 
     def _forget(self, forgotten: Sequence[Source]) -> float:
         """Mark the answers for these sources as missing; return the time on the boot clock."""
         now = self._clock.boot()
         self._answers.forget(forgotten, now)
         # The next answers count as first reads again.
-        self._first_read_timeout = FIRST_LOOK
+        self._first_read_timeout = FIRST_READ_TIMEOUT
         self._first_read_announced = False
         self._woken_at = now
         self._changed.notify_all()
         return now
 
-    def hurry(self, seconds: float) -> None:
+    def retry_within(self, seconds: float) -> None:
         """During an outage, retry Vault within ``seconds``, as when a lease is about to expire."""
         with self._changed:
-            self._schedule.hurry(self._clock.boot() + seconds)
+            self._schedule.retry_by(self._clock.boot() + seconds)
             self._changed.notify_all()
 
+    hurry = retry_within  # released name
+
     def pause(self) -> None:
-        """Send no requests until ``go_on``, since another bridge leads."""
+        """Send no requests until ``resume``, since another bridge leads."""
         with self._changed:
             self._active = False
 
-    def go_on(self, stopping: Callable[[], bool]) -> None:
-        """Resume polling, and wait for missing answers, once and for at most ``FIRST_LOOK``.
+    def resume(self, stopping: Callable[[], bool]) -> None:
+        """Resume polling, and wait once for missing answers, at most ``FIRST_READ_TIMEOUT``.
 
         Without threads, read all due units in this one. Raises ``Cancelled``.
         """
@@ -308,7 +320,9 @@ class VaultWatcher:
                 self._first_read_timeout = 0.0  # later cycles act on the answers they have
                 self._wait_until_complete(timeout, stopping)
                 return
-        self.catch_up()
+        self.read_all_due()
+
+    go_on = resume  # released name
 
     def wait_for_all(self, seconds: float, stopping: Callable[[], bool]) -> None:
         """Wait until the threads have read every path once, for at most ``seconds``."""
@@ -317,32 +331,34 @@ class VaultWatcher:
 
     def _wait_until_complete(self, seconds: float, stopping: Callable[[], bool]) -> None:
         deadline = self._clock.boot() + seconds
-        while not self._answers.complete and not stopping():
+        while not self._answers.has_all_answers and not stopping():
             remaining = deadline - self._clock.boot()
             if remaining <= 0:
                 break
             self._answered.wait(min(remaining, _SIGNAL_GAP))
 
-    def follow(self, sources: tuple[Source, ...]) -> bool:
+    def set_sources(self, sources: tuple[Source, ...]) -> bool:
         """Change the watched sources; return whether answers for some of them are missing.
 
         The answers for remaining sources are kept. New sources are read at once.
         """
         with self._changed:
-            list_requests = self._answers.listing
+            list_requests = self._answers.extra_list_requests
             if sources == self._sources and list_requests == self._list_requests:
                 return False
             new = set(sources).difference(self._sources)
             self._sources = sources
             self._list_requests = list_requests
-            self._units.follow(sources)
-            self._answers.follow(sources)
+            self._units.set_sources(sources)
+            self._answers.set_sources(sources)
             self._answers.expect(new)
-            self._lay_out(self._clock.boot())
+            self._rebuild_schedule(self._clock.boot())
             if new:
                 self._first_read_announced = False
             self._changed.notify_all()
             return bool(new)
+
+    follow = set_sources  # released name
 
     # --- polling ----------------------------------------------------------------------------------
 
@@ -359,7 +375,7 @@ class VaultWatcher:
             self._threads_running = True
             self._woken_at = self._clock.boot()
         for number in range(self._settings.vault.max_connections):
-            delay = number * STAND_IN
+            delay = number * BACKUP_THREAD_DELAY
             threading.Thread(target=self._poll, args=(finished, delay), daemon=True).start()
         if path := self._settings.vault.trigger:
             reader = trigger.TriggerReader(path, self._settings.vault.namespace)
@@ -374,32 +390,34 @@ class VaultWatcher:
                 self._threads_running = False
                 self._changed.notify_all()
 
-    def catch_up(self) -> None:
+    def read_all_due(self) -> None:
         """Read everything that is due now, in this thread. Raises ``Cancelled``."""
         now = self._clock.boot()
         while True:
             with self._changed:
                 self._regroup_if_due(now)
-                unit = self._schedule.take(now)
+                unit = self._schedule.take_due_unit(now)
                 if unit is None:
                     self._answers.release(inf)  # no thread would do it later
                     return
-            self._ask(self._vault, unit)
+            self._read_unit(self._vault, unit)
+
+    catch_up = read_all_due  # released name
 
     def _poll(self, finished: threading.Event, delay: float) -> None:
         vault = self._session_for_thread()
         while unit := self._next_unit(finished, delay):
             vault.is_urgent = not self._confirming.isdisjoint(unit)
             try:
-                self._ask(vault, unit)
+                self._read_unit(vault, unit)
             except Cancelled:
                 return
             except Exception as error:  # noqa: BLE001 - polling must survive any error
-                self._log.error(Event.VAULT_WATCH_FAILED, error=where(error))
-                finished.wait(NEWS_GAP)
+                self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
+                finished.wait(FIRST_READ_WAKEUP_GAP)
         vault.disconnect()
 
-    def _next_unit(self, finished: threading.Event, delay: float) -> Unit | None:
+    def _next_unit(self, finished: threading.Event, delay: float) -> ReadUnit | None:
         """Wait for the next unit that is due; return None once ``finished`` is set.
 
         Args:
@@ -413,11 +431,11 @@ class VaultWatcher:
                 if self._answers.release(now):
                     self._wake()
                 self._regroup_if_due(now)
-                self._heed_quota(now)
-                due = threading.TIMEOUT_MAX  # while paused, only ``go_on`` resumes polling
+                self._slow_down_if_rate_limited(now)
+                due = threading.TIMEOUT_MAX  # while paused, only ``resume`` resumes polling
                 if self._active:
-                    due = self._schedule.due() + delay
-                if due <= now and (unit := self._schedule.take(now)):
+                    due = self._schedule.next_due_at() + delay
+                if due <= now and (unit := self._schedule.take_due_unit(now)):
                     self._throttle_after_request(now)
                     return unit
                 wait_until = min(due, self._answers.release_at)
@@ -426,14 +444,14 @@ class VaultWatcher:
 
     def _throttle_after_request(self, now: float) -> None:
         """Count a request, and keep the next one at the distance that a 429 has imposed."""
-        self._throttle.sent(now)
-        if gap := self._throttle.gap(now):
-            self._schedule.rest(now + gap)
+        self._throttle.record_poll(now)
+        if gap := self._throttle.min_poll_gap(now):
+            self._schedule.pause_until(now + gap)
 
-    def _heed_quota(self, now: float) -> None:
+    def _slow_down_if_rate_limited(self, now: float) -> None:
         """Slow down if any request of this bridge was answered with 429."""
-        if self._throttle.refused(self._rate_limited(), now):
-            self._schedule.rest(now + PAUSE)
+        if self._throttle.record_rate_limit(self._rate_limited(), now):
+            self._schedule.pause_until(now + PAUSE)
             message = f"each path is read every {self.period:.0f}s for now"
             self._log.warning(Event.VAULT_THROTTLED, message=message)
 
@@ -450,7 +468,7 @@ class VaultWatcher:
             pause = min(max(2 * pause, trigger.PERIOD), TRIGGER_RETRY)
             try:
                 if writes := reader.poll(vault):
-                    self._fire(writes)
+                    self._schedule_triggered_reads(writes)
             except Cancelled:
                 break
             except VaultError as error:
@@ -461,44 +479,46 @@ class VaultWatcher:
                     reported = str(error)
                     self._log.warning(Event.TRIGGER_UNREADABLE, message=reported)
             except Exception as error:  # noqa: BLE001 - polling must survive any error
-                self._log.error(Event.VAULT_WATCH_FAILED, error=where(error))
+                self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
             else:
-                pause = max(trigger.PERIOD, self._throttle.gap(self._clock.boot()))
+                pause = max(trigger.PERIOD, self._throttle.min_poll_gap(self._clock.boot()))
                 reported = ""
         vault.disconnect()
 
-    def _fire(self, writes: trigger.Writes) -> None:
+    def _schedule_triggered_reads(self, writes: trigger.TriggerWrites) -> None:
         """Schedule the reads that the trigger requests at once, the named paths first."""
-        named = self._questions.with_rotated(trigger.named(writes.names, self._sources))
+        named = self._trigger_writes.with_rotated_roles(
+            trigger.sources_named_by(writes.names, self._sources)
+        )
         with self._changed:
             now = self._clock.boot()
             requested = self._sources if writes.everything else named
-            self._schedule.want(requested, now, first=False)
-            self._schedule.want(named, 0.0)  # the earliest due time goes first
-            self._schedule.hurry(now)
+            self._schedule.read_by(requested, now, first=False)
+            self._schedule.read_by(named, 0.0)  # the earliest due time goes first
+            self._schedule.retry_by(now)
             self._trigger_named.update(named)
             if any(source.leased for source in requested):
                 self._lookups_requested = True  # a role's leases may have been revoked
-            self._questions.add(writes.created, requested, now)
+            self._trigger_writes.add(writes.created, requested, now)
             self._changed.notify_all()
         self._log.info(
             Event.TRIGGERED, message=f"reading {len(requested)} of {len(self._sources)} paths"
         )
         self._wake()
 
-    def _ask(self, vault: Vault, unit: Unit) -> None:
+    def _read_unit(self, vault: Vault, unit: ReadUnit) -> None:
         """Read one unit. After an error, it is read again in the next period."""
         started = self._clock.boot()
         try:
-            answers = look_at(vault, unit, patient=self._answers.patient)
-            if isinstance(answers, Apart):
+            answers = read_unit(vault, unit, patient=self._answers.may_retry_at_once)
+            if isinstance(answers, UnbatchedReason):
                 self._split_unit(unit, answers, started)
                 return
-            up = is_up_after(vault, answers)
+            up = is_vault_up_given(vault, answers)
         except BaseException:
             # Otherwise the unit would stay in flight, and never be read again.
             with self._changed:
-                self._schedule.answered(unit, started)
+                self._schedule.record_answer(unit, started)
             raise
         with self._changed:
             now = self._clock.boot()
@@ -507,13 +527,13 @@ class VaultWatcher:
             if started >= self._fresh_from:
                 self._stale.difference_update(unit)  # an earlier request is not fresh enough
             self._schedule_next_read(unit, answers, started, now)
-            answers_trigger = self._questions.settle(self._answers.was_read_since)
+            answers_trigger = self._trigger_writes.close_completed(self._answers.was_read_since)
             wakes = is_news or answers_trigger
             if not wakes and self._is_first_read_wakeup_due(now):
                 wakes = True
                 self._woken_at = now
-                self._first_read_announced = self._answers.complete
-            if self._answers.complete or caller_waits:
+                self._first_read_announced = self._answers.has_all_answers
+            if self._answers.has_all_answers or caller_waits:
                 self._answered.notify_all()
         if wakes:
             self._wake()
@@ -522,18 +542,21 @@ class VaultWatcher:
         """Return whether to wake the loop for paths that were read for the first time."""
         if self._first_read_announced:
             return False  # the loop was woken once every path had an answer
-        if self._answers.complete:
+        if self._answers.has_all_answers:
             return True  # the last missing answer has arrived
-        return now - self._woken_at >= NEWS_GAP  # one cycle for many answers, not one for each
+        # one cycle for many answers, not one for each
+        return now - self._woken_at >= FIRST_READ_WAKEUP_GAP
 
-    def _store_answers(self, unit: Unit, answers: Seen, started: float, *, up: bool) -> bool:
+    def _store_answers(
+        self, unit: ReadUnit, answers: AnswersBySource, started: float, *, up: bool
+    ) -> bool:
         """Store the answers of one unit; return whether they should wake the loop."""
         now = self._clock.boot()
         changed = self._changed_paths(answers)
         held_back_before = 0
         if changed:
-            held_back_before = self._answers.held_back  # counting is too slow for every poll
-        is_news = self._answers.note(answers, started, now, up=up)
+            held_back_before = self._answers.held_back_count  # counting is too slow for every poll
+        is_news = self._answers.store(answers, started, now, up=up)
         if changed and is_news:
             self._has_changed = True
         if changed:
@@ -545,9 +568,9 @@ class VaultWatcher:
                 is_news = True
         return is_news
 
-    def _changed_paths(self, answers: Seen) -> list[Source]:
+    def _changed_paths(self, answers: AnswersBySource) -> list[Source]:
         """Return the paths and roles, but not the trees, whose answers differ from the cache."""
-        changed = self._answers.changed(answers)
+        changed = self._answers.changed_sources(answers)
         return [source for source in changed if not isinstance(answers[source], PathList)]
 
     def _speed_up_after_change(
@@ -559,30 +582,33 @@ class VaultWatcher:
         self._recent.add(changed, now)
         # Slowed polls would not come upon a second change while the first is held back.
         enough = 1 if self.is_slowed_at_rest else 2
-        if held_back_before < enough <= self._answers.held_back:
+        if held_back_before < enough <= self._answers.held_back_count:
             # A restore or a new policy? Read every path before the hold-back expires.
-            self._schedule.want(self._sources, now, first=False)
+            self._schedule.read_by(self._sources, now, first=False)
             self._changed.notify_all()
 
-    def _schedule_next_read(self, unit: Unit, answers: Seen, started: float, now: float) -> None:
+    def _schedule_next_read(
+        self, unit: ReadUnit, answers: AnswersBySource, started: float, now: float
+    ) -> None:
         retry_after = self._answers.retry_after
         if self._answers.down:
-            self._schedule.failed(unit, now, retry_after)
+            self._schedule.record_outage(unit, now, retry_after)
             return
-        self._schedule.answered(unit, started, self._pause_after(answers))
+        self._schedule.record_answer(unit, started, self._pause_after(answers))
         if retry_after:
-            self._schedule.rest(now + retry_after)  # the request to wait applies to all paths
+            # the request to wait applies to all paths
+            self._schedule.pause_until(now + retry_after)
 
         # A source that was forgotten while the request was in flight still has no answer.
         outdated = [source for source in unit if self._answers.is_outdated(source, started)]
-        self._schedule.want(outdated, now)
+        self._schedule.read_by(outdated, now)
 
         self._read_sooner(unit, answers, started)
 
-    def _read_sooner(self, unit: Unit, answers: Seen, started: float) -> None:
+    def _read_sooner(self, unit: ReadUnit, answers: AnswersBySource, started: float) -> None:
         """Bring a unit's next read forward if it has just failed or changed, or is urgent."""
         first = unit.sources[0]
-        failed = any(map(is_away, answers.values()))
+        failed = any(map(means_vault_unavailable, answers.values()))
         failed_before = first in self._failing
         if failed:
             self._failing.add(first)
@@ -593,56 +619,59 @@ class VaultWatcher:
         if failed and failed_before:
             period = None  # a lasting error gets no extra requests
         elif failed:
-            period = RETRY  # a first error may be transient
+            period = PATH_RETRY_SECONDS  # a first error may be transient
         elif first.is_renewed_by_vault:
             period = self._pace.urgent  # logins fail from the moment Vault rotates the role
         else:
             period = self._recent.period(unit, started)  # a correction may follow a change
 
         if period is not None and period < self._schedule.period_of(unit):
-            self._schedule.want(unit, started + period, first=False)
+            self._schedule.read_by(unit, started + period, first=False)
             self._changed.notify_all()
 
-    def _pause_after(self, answers: Seen) -> float:
+    def _pause_after(self, answers: AnswersBySource) -> float:
         """Return the fewest seconds until a unit's next read; only listings have a minimum."""
         if not any(isinstance(answer, PathList) for answer in answers.values()):
             return 0.0
         return list_pause(
-            self._answers.listing, self._schedule.count, self._schedule.period, self._max_rps
+            self._answers.extra_list_requests,
+            self._schedule.count,
+            self._schedule.period,
+            self._max_rps,
         )
 
-    def _split_unit(self, unit: Unit, reason: Apart, started: float) -> None:
+    def _split_unit(self, unit: ReadUnit, reason: UnbatchedReason, started: float) -> None:
         """Schedule separate, immediate reads of sources that cannot be read together."""
         with self._changed:
             now = self._clock.boot()
-            self._logins = self._vault.logins
-            self._units.learn(unit, reason, now)
-            self._schedule.answered(unit, started)
-            self._lay_out(now)
-            self._schedule.want(unit, 0.0)
+            self._logins = self._vault.login_count
+            self._units.mark_unlistable(unit, reason, now)
+            self._schedule.record_answer(unit, started)
+            self._rebuild_schedule(now)
+            self._schedule.read_by(unit, 0.0)
             self._changed.notify_all()
 
     def _regroup_if_due(self, now: float) -> None:
         """Try reading folders in one request again when that is due, or after a new login."""
-        if self._units.changes == inf:
+        if self._units.next_retry_at == inf:
             return  # no folder is waiting for another try
-        if self._vault.logins != self._logins:
+        if self._vault.login_count != self._logins:
             # A new token may have a policy that allows the listing.
-            self._logins = self._vault.logins
-            self._units.relearn()
-            self._lay_out(now)
-        elif now >= self._units.changes:
-            self._lay_out(now)
+            self._logins = self._vault.login_count
+            self._units.retry_all_folders()
+            self._rebuild_schedule(now)
+        elif now >= self._units.next_retry_at:
+            self._rebuild_schedule(now)
 
-    def _lay_out(self, now: float) -> None:
+    def _rebuild_schedule(self, now: float) -> None:
         """Recompute the units and their pace, and pass them on to the schedule."""
-        units = self._units.at(now)
-        load = Load.of(units, lists=self._list_requests, lookups=self._lookups)
-        self._pace = pace_of(load, self._settings)
-        self._schedule.lay_out(units, self._pace.period, self._pace.brisk)
-        self._answers.hold_back = _hold_back(self._pace.brisk)
+        units = self._units.units_at(now)
+        load = PollLoad.of(units, lists=self._list_requests, lookups=self._lookups)
+        self._pace = poll_periods_for(load, self._settings)
+        self._schedule.set_units(units, self._pace.period, self._pace.brisk)
+        self._answers.hold_back = _hold_back_seconds(self._pace.brisk)
 
 
-def _hold_back(period: float) -> float:
+def _hold_back_seconds(period: float) -> float:
     """Return the seconds for which to hold a change back, so that other paths are read too."""
     return min(period * 1.25, LONGEST_HOLD_BACK)

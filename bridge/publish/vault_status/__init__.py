@@ -8,22 +8,22 @@ from collections.abc import Callable
 
 from bridge.config import Configuration
 from bridge.model.configuration.settings import StatusSettings
-from bridge.model.cycle.leadership import TTL
+from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.logs import Log, where
+from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.vault import Vault
 
-TICK = 0.5
+WRITE_INTERVAL = 0.5
 """Seconds between two rounds of writes; only the latest cycle in between is written."""
 
-GAP = 0.1
+FINAL_WRITE_PAUSE = 0.1
 """The shorter pause before a cycle that leaves nothing to do, since ``wait`` may wait for it."""
 
 
-class VaultStatus:
+class VaultStatusSink:
     """Writes the status while this bridge leads.
 
     Args:
@@ -43,7 +43,7 @@ class VaultStatus:
             return
         self.close()
         if settings := configuration.settings.vault.status:
-            vault = self._vault().beside(Cancellation().in_place())
+            vault = self._vault().for_thread(Cancellation().for_background_thread())
             self._worker = _Worker(vault, settings, configuration, self._log)
             self._worker.start()
 
@@ -71,14 +71,14 @@ class _Worker(threading.Thread):
     def __init__(
         self, vault: Vault, settings: StatusSettings, configuration: Configuration, log: Log
     ) -> None:
-        from bridge.publish.vault_status.writer import Writer  # noqa: PLC0415 - only if it is on
+        from bridge.publish.vault_status.writer import StatusWriter  # noqa: PLC0415 - only if it is on
 
         super().__init__(name="vault status", daemon=True)
         self.configuration = configuration
         self.cycles: deque[tuple[CycleReport, Configuration, float]] = deque(maxlen=1)
         self.wakeup = threading.Event()
         self._vault, self._log = vault, log
-        self._writer = Writer(vault.session, settings, configuration.desired.instance, log)
+        self._writer = StatusWriter(vault.session, settings, configuration.desired.instance, log)
         self._stopping = threading.Event()
         self._leads_until = self._deadline = 0.0
         self._crashed = False
@@ -93,38 +93,48 @@ class _Worker(threading.Thread):
         while not self._stopping.is_set():
             self.wakeup.clear()
             has_more = self._write_round()
-            if not has_more and not self._stopping.wait(GAP):
-                self.wakeup.wait(TICK - GAP)
+            if not has_more and not self._stopping.wait(FINAL_WRITE_PAUSE):
+                self.wakeup.wait(WRITE_INTERVAL - FINAL_WRITE_PAUSE)
         while self._write_round() and boot_clock() < self._deadline:
             pass
-        self._writer.resign("Stopped", "the bridge has exited")
+        self._writer.withdraw_heartbeat("Stopped", "the bridge has exited")
         self._vault.disconnect()
 
     def _write_round(self) -> bool:
         try:
             if self.cycles:
-                self._follow_cycle(*self.cycles.pop())
+                self._accept_cycle(*self.cycles.pop())
             if boot_clock() < self._leads_until:
                 return self._writer.write()
-            self._writer.resign("Failing", f"no cycle has finished for {TTL:g}s")
+            self._writer.withdraw_heartbeat(
+                "Failing", f"no cycle has finished for {LEADER_LEASE_TTL:g}s"
+            )
         except Exception as error:  # noqa: BLE001 - the next cycle may be written
             if not self._crashed:
-                self._log.error(Event.OUTLET_FAILED, outlet=VaultStatus.name, error=where(error))
+                self._log.error(
+                    Event.OUTLET_FAILED,
+                    outlet=VaultStatusSink.name,
+                    error=describe_traceback(error),
+                )
             self._crashed, self._leads_until = True, 0.0
         return False
 
-    def _follow_cycle(
+    def _accept_cycle(
         self, report: CycleReport, configuration: Configuration, received_at: float
     ) -> None:
         self._leads_until = 0.0
         if report.leads and report.world and report.plan:
             now = report.at + boot_clock() - received_at
             self._writer.poll_period = report.holder.watch_period if report.holder else 0.0
-            self._writer.follow(configuration, report.world, report.plan, now)
-            self._leads_until = received_at - report.took + TTL
+            self._writer.update_from_cycle(configuration, report.world, report.plan, now)
+            self._leads_until = received_at - report.took + LEADER_LEASE_TTL
         elif report.outage:
             self._writer.report_outage(report.trouble, report.outage, report.at)
         elif report.trouble:
-            self._writer.resign("Failing", report.trouble)
+            self._writer.withdraw_heartbeat("Failing", report.trouble)
         else:
-            self._writer.resign("Stopped", "another bridge is taking over")
+            self._writer.withdraw_heartbeat("Stopped", "another bridge is taking over")
+
+
+# Former names, which are released.
+VaultStatus = VaultStatusSink

@@ -8,7 +8,7 @@ from math import inf
 
 
 @dataclass(frozen=True, slots=True)
-class Copy:
+class CachedDocument:
     """A document as stored in Vault, and the time until which this copy is trusted."""
 
     version: int = 0
@@ -16,7 +16,7 @@ class Copy:
     until: float = -inf
 
 
-class Copies:
+class DocumentCache:
     """The writer's copies of the documents in Vault, by path below the instance.
 
     Args:
@@ -26,12 +26,12 @@ class Copies:
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._wanted: Mapping[str, object] = {}
-        self._copies: dict[str, Copy] = {}
+        self._copies: dict[str, CachedDocument] = {}
         self._outdated: dict[str, None] = {}
         self._unwanted: set[str] = set()
         self._first_expiry = inf
 
-    def want(self, documents: Mapping[str, object]) -> None:
+    def set_wanted(self, documents: Mapping[str, object]) -> None:
         """Set the documents that Vault should have; None is one that cannot be vouched for."""
         previous, self._wanted = self._wanted, documents
         new = [
@@ -59,11 +59,11 @@ class Copies:
         """Return the documents that Vault may have, and should not."""
         return self._unwanted
 
-    def get(self, key: str) -> Copy:
+    def get(self, key: str) -> CachedDocument:
         """Return a copy; one that is not trusted if there is none."""
-        return self._copies.get(key, Copy())
+        return self._copies.get(key, CachedDocument())
 
-    def put(self, key: str, copy: Copy) -> None:
+    def put(self, key: str, copy: CachedDocument) -> None:
         """Store a copy, as the most recent one."""
         self._copies.pop(key, None)
         self._copies[key] = copy
@@ -72,7 +72,7 @@ class Copies:
     def note_existence(self, key: str) -> None:
         """Record that Vault has a document."""
         if key not in self._copies:
-            self.put(key, Copy())
+            self.put(key, CachedDocument())
 
     def drop(self, key: str) -> None:
         """Record that a document was deleted."""
@@ -83,10 +83,10 @@ class Copies:
         """Force a new read of the document that was read or written least recently."""
         key = next((key for key in self._copies if self._wanted.get(key)), None)
         if key:
-            self._copies[key] = Copy()
+            self._copies[key] = CachedDocument()
             self._compare([key])
 
-    def forget(self) -> None:
+    def clear(self) -> None:
         """Drop all copies."""
         self._copies, self._unwanted = {}, set()
         self._compare(self._wanted)

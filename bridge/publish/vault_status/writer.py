@@ -26,32 +26,37 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
-from bridge.publish.vault_status.copies import Copies, Copy
+from bridge.publish.vault_status.copies import CachedDocument, DocumentCache
 from bridge.report.outage import describe_outage
 from bridge.report.vault_status.documents import (
     ALL,
     HEARTBEAT,
+    HEARTBEAT_INTERVAL,
     INDEX,
-    INTERVAL,
     SECRETS,
-    Heartbeat,
+    HeartbeatDocument,
     Index,
-    Page,
+    RowPage,
     SecretStatus,
     TriggerEntry,
-    packed,
+    pack_as_string,
     parse,
 )
-from bridge.report.vault_status.projection import Projection, Projector
+from bridge.report.vault_status.projection import StatusDocumentBuilder, StatusDocuments
 from bridge.report.vault_status.requests import RequestsStatus
-from bridge.report.vault_status.verdict import LEEWAY
+from bridge.report.vault_status.verdict import HEARTBEAT_LEEWAY
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
-from bridge.servers.vault.documents import Documents, Stored, TooManyStrings, WrittenMeanwhile
+from bridge.servers.vault.documents import (
+    CheckAndSetFailed,
+    Documents,
+    StoredDocument,
+    TooManyStrings,
+)
 from bridge.servers.vault.session import Session
 
-SLICE = 0.5
+WRITE_SLICE_SECONDS = 0.5
 """Seconds of writing after which the writer checks for a newer cycle."""
 
 MAX_BACKOFF = 15.0
@@ -63,7 +68,7 @@ MAX_OUTDATED_NAMES = 1000
 
 _CONFLICT = "bridges of two swarms write this status: give each swarm its own `instance`"
 _K = TypeVar("_K")
-_Document = Index | SecretStatus | RequestsStatus | Page
+_Document = Index | SecretStatus | RequestsStatus | RowPage
 
 
 class _Backlog(Generic[_K]):
@@ -82,7 +87,7 @@ class _Backlog(Generic[_K]):
     def error(self) -> str:
         return min((error for _, error in self._failed.values()), default="")
 
-    def work(self, due: Mapping[_K, object], write: Callable[[_K], None]) -> bool:
+    def write_due(self, due: Mapping[_K, object], write: Callable[[_K], None]) -> bool:
         """Write for a slice of time; return whether more can be written at once."""
         now = self._clock()
         failed = self._failed = {
@@ -94,7 +99,8 @@ class _Backlog(Generic[_K]):
             self._failures = 0
         new = {key: None for key in due if key not in failed or failed[key][0] != due[key]}
         for written, key in enumerate(new | dict.fromkeys(failed if now >= self._retry_at else ())):
-            if written and self._clock() > now + SLICE:  # at least one, on the busiest machine
+            # at least one, on the busiest machine
+            if written and self._clock() > now + WRITE_SLICE_SECONDS:
                 return True
             failed.pop(key, None)
             try:
@@ -115,7 +121,7 @@ class _Backlog(Generic[_K]):
         return everywhere
 
 
-class Writer:
+class StatusWriter:
     """Maintains the status documents of one instance. Not thread-safe.
 
     Args:
@@ -139,37 +145,39 @@ class Writer:
         self._annotation_key = PREFIX + instance if settings.annotate else ""
         self.poll_period = 0.0
         self._id = uuid.uuid4().hex
-        self._projector = Projector(annotates=settings.annotate)
-        self._projection = Projection({}, {})
+        self._projector = StatusDocumentBuilder(annotates=settings.annotate)
+        self._projection = StatusDocuments({}, {})
         self._view = VaultView(as_of=0.0, paths={})
         self._trigger: TriggerEntry | None = None
-        self._copies = Copies(clock)
+        self._copies = DocumentCache(clock)
         self._listed = False
         self._unannotated: dict[Source, object] = {}
         self._patched: dict[Source, tuple[str, float]] = {}
-        self._sent_heartbeat: Heartbeat | None = None
+        self._sent_heartbeat: HeartbeatDocument | None = None
         self._has_resigned_failing = False
-        self._stored_heartbeat = Stored()
+        self._stored_heartbeat = StoredDocument()
         self._heartbeat_due = self._conflict_until = 0.0
         self._heartbeats, self._documents, self._removals = (_Backlog[str](clock) for _ in range(3))
         self._pages = _Backlog[str](clock)  # they do not queue behind a thousand documents
         self._annotations = _Backlog[Source](clock)
         self._errors: list[str] = []
 
-    def follow(self, configuration: Configuration, world: World, plan: Plan, now: float) -> None:
+    def update_from_cycle(
+        self, configuration: Configuration, world: World, plan: Plan, now: float
+    ) -> None:
         """Project a cycle that this bridge led; ``now`` is on the clock of its Vault view."""
         at, requests = self._clock(), configuration.settings.vault.requests
-        projection = self._projector.project(configuration.desired, world, plan, requests=requests)
+        projection = self._projector.build(configuration.desired, world, plan, requests=requests)
         patched = {
             source: patch
             for source, patch in self._patched.items()
-            if world.vault.asked_at(source) <= patch[1] + now - at
+            if world.vault.queried_at(source) <= patch[1] + now - at
         }
         is_new = projection is not self._projection
         has_polled_a_patch = len(patched) < len(self._patched)
         self._projection, self._view, self._patched = projection, world.vault, patched
         if is_new:
-            self._copies.want({**projection.documents, **projection.pages})
+            self._copies.set_wanted({**projection.documents, **projection.pages})
         if is_new or has_polled_a_patch:
             self._unannotated = {
                 source: text
@@ -180,21 +188,23 @@ class Writer:
         triggered = world.vault.triggered
         self._trigger = TriggerEntry(trigger.mount, trigger.path, triggered) if trigger else None
 
+    follow = update_from_cycle  # released name
+
     def write(self) -> bool:
         """Perform some of the due writes; return whether to call again at once."""
         if self._sent_heartbeat is None:
             self._refresh_heartbeat()
         elif self._clock() >= self._heartbeat_due and not self._heartbeats.error:
             self._copies.distrust_oldest()  # somebody may have deleted it
-        has_more = self._documents.work(self._due_documents(), self._write_document)
-        has_more = self._pages.work(self._due_pages(), self._write_document) or has_more
+        has_more = self._documents.write_due(self._due_documents(), self._write_document)
+        has_more = self._pages.write_due(self._due_pages(), self._write_document) or has_more
         self._refresh_heartbeat()
-        has_more = has_more or self._annotations.work(dict(self._unannotated), self._annotate)
-        has_more = has_more or self._removals.work(self._due_removals(), self._remove)
+        has_more = has_more or self._annotations.write_due(dict(self._unannotated), self._annotate)
+        has_more = has_more or self._removals.write_due(self._due_removals(), self._remove)
         self._log_errors()
         return has_more
 
-    def resign(self, state: str, message: str) -> None:
+    def withdraw_heartbeat(self, state: str, message: str) -> None:
         """Withdraw the heartbeat, unless another bridge has written one since."""
         # `deploy` may stop the engine's proxy just before the bridge. That error must not stay.
         stops_after_error = self._has_resigned_failing and state == "Stopped"
@@ -207,6 +217,8 @@ class Writer:
             self._stored_heartbeat = self._store.write(
                 self._folder + HEARTBEAT, asdict(heartbeat), self._stored_heartbeat.version
             )
+
+    resign = withdraw_heartbeat  # released name
 
     def report_outage(self, error: str, outage: Outage, now: float) -> None:
         """Write a heartbeat that vouches for nothing and has the deadline, even as a standby.
@@ -225,9 +237,9 @@ class Writer:
         path = self._folder + HEARTBEAT
         with suppress(VaultError):  # the next failed cycle tries again
             stored = self._store.read(path)
-            other = parse(Heartbeat, stored.data)
+            other = parse(HeartbeatDocument, stored.data)
             if other and other.writer != self._id:
-                is_recent = now - stored.created <= other.interval + LEEWAY
+                is_recent = now - stored.created <= other.interval + HEARTBEAT_LEEWAY
                 if other.state in ("Running", "Conflict") and is_recent:
                     return  # this bridge may be cut off alone, while that one leads
                 if not outage.informed and other.state == "Failing" and is_recent:
@@ -252,17 +264,17 @@ class Writer:
 
     # --- the heartbeat ---------------------------------------------------------------------------
 
-    def _heartbeat(self) -> Heartbeat:
+    def _heartbeat(self) -> HeartbeatDocument:
         documents = self._projection.documents
         outdated = sorted(key for key in self._copies.outdated() if key in documents)
         in_one_string = MAX_OUTDATED < len(outdated) <= MAX_OUTDATED_NAMES
         conflict = self._clock() < self._conflict_until
-        return Heartbeat(
+        return HeartbeatDocument(
             state="Conflict" if conflict else "Running",
             message=_CONFLICT if conflict else self._documents.error,
             host=this_host(),
             writer=self._id,
-            interval=INTERVAL,
+            interval=HEARTBEAT_INTERVAL,
             outdated=(ALL,) if len(outdated) > MAX_OUTDATED else tuple(outdated),
             outdated_names=" ".join(outdated) if in_one_string else None,
             index_version=self._copies.get(INDEX).version,
@@ -278,15 +290,15 @@ class Writer:
             or self._clock() >= self._heartbeat_due
             or self._heartbeats.error
         ):
-            self._heartbeats.work({self._folder + HEARTBEAT: heartbeat}, self._write_heartbeat)
+            self._heartbeats.write_due({self._folder + HEARTBEAT: heartbeat}, self._write_heartbeat)
 
     def _write_heartbeat(self, path: str) -> None:
         if self._stored_heartbeat.version:
-            with suppress(WrittenMeanwhile):
+            with suppress(CheckAndSetFailed):
                 self._send_heartbeat(path, self._stored_heartbeat.version)
                 return
         stored = self._store.read(path)
-        other = parse(Heartbeat, stored.data)
+        other = parse(HeartbeatDocument, stored.data)
         is_ours, is_later = (
             other and other.writer == self._id,
             stored.created > self._stored_heartbeat.created,
@@ -294,7 +306,7 @@ class Writer:
         is_leader = other and other.state != "Failing"  # a standby that is cut off writes too
         if self._sent_heartbeat and is_leader and is_later and not is_ours:
             # This bridge has led its swarm throughout, so the other writer leads another swarm.
-            self._conflict_until = self._clock() + 2.5 * INTERVAL
+            self._conflict_until = self._clock() + 2.5 * HEARTBEAT_INTERVAL
         if stored.created != self._stored_heartbeat.created and not (is_ours and is_later):
             self._forget_documents()  # another leader, or Vault was restored
         self._stored_heartbeat = stored
@@ -303,7 +315,7 @@ class Writer:
     def _send_heartbeat(self, path: str, cas: int) -> None:
         heartbeat = self._heartbeat()
         self._stored_heartbeat = self._store.write(path, asdict(heartbeat), cas)
-        self._sent_heartbeat, self._heartbeat_due = heartbeat, self._clock() + INTERVAL
+        self._sent_heartbeat, self._heartbeat_due = heartbeat, self._clock() + HEARTBEAT_INTERVAL
 
     # --- documents -------------------------------------------------------------------------------
 
@@ -311,7 +323,7 @@ class Writer:
         return self._projection.documents.get(key) or self._projection.pages.get(key)
 
     def _forget_documents(self) -> None:
-        self._copies.forget()
+        self._copies.clear()
         self._listed = False
 
     def _due_documents(self) -> dict[str, object]:
@@ -326,26 +338,29 @@ class Writer:
         wanted, path = self._wanted(key), self._folder + key
         assert wanted  # noqa: S101 - only those are due
         copy = self._copies.get(key)
-        self._copies.put(key, Copy())  # a write without an answer may have been carried out
+        # a write without an answer may have been carried out
+        self._copies.put(key, CachedDocument())
         if copy.until <= self._clock():
             stored = self._store.read(path)
             # The remainder of a limited lifetime is unknown, so such a document is rewritten.
             document = parse(type(wanted), stored.data) if stored.lifetime == inf else None
-            copy = Copy(stored.version, document, inf)
+            copy = CachedDocument(stored.version, document, inf)
         if copy.document != wanted:
             stored = self._send_document(path, wanted, copy.version)
-            copy = Copy(stored.version, wanted, self._clock() + 0.9 * stored.lifetime)
+            copy = CachedDocument(stored.version, wanted, self._clock() + 0.9 * stored.lifetime)
         # Keep the projection's own object, which is quick to compare and takes no further memory.
         self._copies.put(key, replace(copy, document=wanted))
 
-    def _send_document(self, path: str, document: _Document, cas: int) -> Stored:
-        if isinstance(document, Page):
+    def _send_document(self, path: str, document: _Document, cas: int) -> StoredDocument:
+        if isinstance(document, RowPage):
             rows = [vars(row) for row in document.rows]  # `asdict` would copy each value
-            return self._store.write(path, packed({"pages": document.pages, "rows": rows}), cas)
+            return self._store.write(
+                path, pack_as_string({"pages": document.pages, "rows": rows}), cas
+            )
         data = asdict(document)
         with suppress(TooManyStrings):  # plain if possible, for people and older readers
             return self._store.write(path, data, cas)
-        return self._store.write(path, packed(data), cas)
+        return self._store.write(path, pack_as_string(data), cas)
 
     def _due_removals(self) -> dict[str, object]:
         # A surplus page stays: the policy allows no deletion there, and readers ignore it.
@@ -354,7 +369,7 @@ class Writer:
 
     def _remove(self, key: str) -> None:
         if key != SECRETS:
-            self._copies.put(key, Copy())
+            self._copies.put(key, CachedDocument())
             self._store.delete(self._folder + key)
             self._copies.drop(key)
             return
@@ -369,7 +384,7 @@ class Writer:
         """Return a path's annotation from the last poll, or from our patch if that came later."""
         if source in self._patched:
             return self._patched[source][0]
-        document = self._view.at(source)
+        document = self._view.result_for(source)
         annotations = document.annotations if isinstance(document, KvDocument) else ()
         return dict(annotations).get(self._annotation_key)
 
@@ -378,3 +393,7 @@ class Writer:
         Documents(self._session, source.mount).annotate(source.place, self._annotation_key, text)
         self._patched[source] = text, self._clock()
         del self._unannotated[source]
+
+
+# Former names, which are released.
+Writer = StatusWriter

@@ -13,11 +13,11 @@ from bridge import encode
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reporting.vitals import Vitals
+from bridge.model.reporting.vitals import HeartbeatRecord
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Known:
+class BridgeState:
     """The state of a running bridge at the time of an HTTP request, with that request's options.
 
     Attributes:
@@ -34,7 +34,7 @@ class Known:
     now: float
     desired: Desired
     settings: Settings
-    vitals: Vitals
+    vitals: HeartbeatRecord
     age: float
     report: CycleReport | None
     seen: CycleReport | None
@@ -43,15 +43,17 @@ class Known:
     accept: str = ""
 
     @property
-    def trouble(self) -> str:
+    def cycle_error(self) -> str:
         """The error of the latest cycle, or of one that hangs in an outage; else empty."""
         if self.vitals.outage:
             return self.vitals.trouble
         return self.report.trouble if self.report else ""
 
+    trouble = cycle_error  # released name
+
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class HttpResponse:
     """An HTTP answer.
 
     Attributes:
@@ -66,16 +68,21 @@ class Answer:
     headers: tuple[tuple[str, str], ...] = ()
 
     @classmethod
-    def of_json(cls, what: dict[str, Any], status: int = 200) -> Answer:
+    def of_json(cls, what: dict[str, Any], status: int = 200) -> HttpResponse:
         """Return a JSON response, formatted as commands print it with ``--json``."""
         text = encode.json_text(what, 2)
         return cls(status, "application/json", f"{text}\n".encode())
 
     @classmethod
-    def of_text(cls, text: str, status: int = 200) -> Answer:
+    def of_text(cls, text: str, status: int = 200) -> HttpResponse:
         """Return a plain-text response of one line."""
         return cls(status, "text/plain; charset=utf-8", f"{text}\n".encode())
 
 
-Page = Callable[[Known], Answer]
+RouteHandler = Callable[[BridgeState], HttpResponse]
 """Returns the answer for one path. The server's thread calls it, one request at a time."""
+
+
+# Former names, which are released.
+Known = BridgeState
+Answer = HttpResponse

@@ -6,21 +6,25 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Family, Reason
-from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
+from bridge.model.reasons import NEEDS_NOBODY, VAULT_UNAVAILABLE, Reason, ReasonFamily
+from bridge.model.reporting.vitals import (
+    health_status,
+    is_first_read_pending,
+    vault_problem_message,
+)
 from bridge.model.text.times import timestamp
-from bridge.report.http.answers import Answer, Known
+from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.instance_holds import instance_holds_json
 from bridge.report.outage import describe_outage
 from bridge.report.status.aliases import with_aliases
-from bridge.report.status.origin import credential_json, leader_json, view_json
+from bridge.report.status.origin import credential_json, leader_json, vault_data_origin_json
 from bridge.report.status.table import status_json
 from bridge.report.vault_status.requests import requests_status
 
 UNAVAILABLE = 503
 
-_CAUSED_BY_SERVICE = {reason for reason in Reason if reason.family == Family.NOT_GIVEN}
-NO_FAILURE = NOBODY_AWAITED | VAULT_AWAY | _CAUSED_BY_SERVICE
+_CAUSED_BY_SERVICE = {reason for reason in Reason if reason.family == ReasonFamily.NOT_GIVEN}
+HARMLESS_HOLD_REASONS = NEEDS_NOBODY | VAULT_UNAVAILABLE | _CAUSED_BY_SERVICE
 """Reasons of holds that do not make a bridge unready.
 
 A service may be deployed only after its secrets exist, and the deployment may wait for a ready
@@ -28,13 +32,13 @@ bridge. Service labels are written by anybody who may deploy, so they must not a
 """
 
 
-def livez(bridge_state: Known) -> Answer:
+def livez(bridge_state: BridgeState) -> HttpResponse:
     """Report whether the cycles run, by the same rule as ``vault-bridge health``."""
-    health = judge(bridge_state.vitals, bridge_state.age)
-    return Answer.of_text(health.message, 200 if health.healthy else UNAVAILABLE)
+    health = health_status(bridge_state.vitals, bridge_state.age)
+    return HttpResponse.of_text(health.message, 200 if health.healthy else UNAVAILABLE)
 
 
-def readyz(bridge_state: Known) -> Answer:
+def readyz(bridge_state: BridgeState) -> HttpResponse:
     """Report whether rotations work, with the reasons if they do not.
 
     A bridge is ready if its configuration is the one in the file, it has read the swarm, it leads
@@ -51,21 +55,24 @@ def readyz(bridge_state: Known) -> Answer:
         "reasons": reasons,
         "notes": notes,
     }
-    return Answer.of_json(document, UNAVAILABLE if reasons else 200)
+    return HttpResponse.of_json(document, UNAVAILABLE if reasons else 200)
 
 
-def leader(bridge_state: Known) -> Answer:
+def leader(bridge_state: BridgeState) -> HttpResponse:
     """Report only whether this bridge leads and works, for the health check of a load balancer."""
-    leads = _role(bridge_state) == "leads" and judge(bridge_state.vitals, bridge_state.age).healthy
-    return Answer.of_text("yes" if leads else "no", 200 if leads else UNAVAILABLE)
+    leads = (
+        _role(bridge_state) == "leads"
+        and health_status(bridge_state.vitals, bridge_state.age).healthy
+    )
+    return HttpResponse.of_text("yes" if leads else "no", 200 if leads else UNAVAILABLE)
 
 
-def status(bridge_state: Known) -> Answer:
+def status(bridge_state: BridgeState) -> HttpResponse:
     """Report the state of each secret, as ``status --json`` does. Only the leader knows it."""
     report, leader_report = bridge_state.report, bridge_state.seen
     if (
         report is not None
-        and not bridge_state.trouble
+        and not bridge_state.cycle_error
         and leader_report is not None
         and leader_report.plan is not None
     ):
@@ -78,32 +85,34 @@ def status(bridge_state: Known) -> Answer:
             swarm, configured = leader_report.world.swarm, bridge_state.settings.vault.requests
             states = with_aliases(states, swarm, bridge_state.desired.instance)
             requests = requests_status(swarm, configured=configured is not None)
-        vault = {"vault_asked": True, "vault": view_json(None, asked=True)}
+        vault = {"vault_asked": True, "vault": vault_data_origin_json(None, asked=True)}
         answers = {"requests": asdict(requests) if requests else None}
-        return Answer.of_json(states | leader | credential | vault | answers)
+        return HttpResponse.of_json(states | leader | credential | vault | answers)
     if report is None:
         message = "no cycle has ended yet"
-    elif bridge_state.trouble:
-        message = bridge_state.trouble
+    elif bridge_state.cycle_error:
+        message = bridge_state.cycle_error
     else:
         hint = f": ask the one on {report.leader}, which leads" if report.leader else ""
         message = f"this bridge stands by{hint}"
     holder = leader_json(report.holder) if report else None
     outage = bridge_state.vitals.outage
     deadline = timestamp(outage.deadline) if outage and outage.deadline else None
-    return Answer.of_json({"message": message, "leader": holder, "deadline": deadline}, UNAVAILABLE)
+    return HttpResponse.of_json(
+        {"message": message, "leader": holder, "deadline": deadline}, UNAVAILABLE
+    )
 
 
-def _role(bridge_state: Known) -> str:
+def _role(bridge_state: BridgeState) -> str:
     if bridge_state.report is None:
         return "starts"
-    if bridge_state.trouble:
+    if bridge_state.cycle_error:
         return "waits"
     return "leads" if bridge_state.report.leads else "stands by"
 
 
-def _unready_reasons(bridge_state: Known) -> Iterator[str]:
-    health = judge(bridge_state.vitals, bridge_state.age)
+def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
+    health = health_status(bridge_state.vitals, bridge_state.age)
     if not health.healthy:
         yield health.message
     for problem in bridge_state.refused:
@@ -111,8 +120,8 @@ def _unready_reasons(bridge_state: Known) -> Iterator[str]:
     report = bridge_state.report
     if report is None:
         yield "no cycle has ended yet"
-    elif bridge_state.trouble:
-        yield bridge_state.trouble
+    elif bridge_state.cycle_error:
+        yield bridge_state.cycle_error
     elif bridge_state.seen is not None:
         if _is_first_read(bridge_state.seen):
             yield "Vault has not been asked yet"
@@ -120,13 +129,13 @@ def _unready_reasons(bridge_state: Known) -> Iterator[str]:
 
 
 def _is_first_read(report: CycleReport) -> bool:
-    return report.world is not None and is_first_look(report.world.vault)
+    return report.world is not None and is_first_read_pending(report.world.vault)
 
 
 def _notes(report: CycleReport | None) -> Iterator[str]:
     """Yield problems that neither a restart nor another bridge would solve."""
     if report is not None and report.world is not None and not _is_first_read(report):
-        vault_error = words_of_vault(report.world.vault)
+        vault_error = vault_problem_message(report.world.vault)
         if vault_error:
             yield vault_error
 
@@ -145,7 +154,7 @@ def failures(report: CycleReport) -> Iterator[str]:
             if failure := service.failure:
                 messages[condition.name, service.name, failure.reason] = failure.message
     for hold in report.plan.holds:
-        if not hold.waits and hold.reason not in NO_FAILURE:
+        if not hold.waits and hold.reason not in HARMLESS_HOLD_REASONS:
             messages.setdefault((hold.secret, hold.service, hold.reason), hold.message)
     for (secret, service_name, reason), message in messages.items():
         subject = " on ".join(filter(None, (secret or "all secrets", service_name)))

@@ -9,12 +9,12 @@ from bridge.model.cycle.actions import (
     Action,
     Annotate,
     CreateSecret,
+    CredentialStep,
     MintGeneration,
     NoteState,
     RemoveSecret,
     RollService,
     SwitchAlias,
-    Tend,
     TendGeneration,
     WakeUpdater,
 )
@@ -24,8 +24,8 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.names import rotation_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.names import rotation_name
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.runtime.logs import Log
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
@@ -41,15 +41,15 @@ _WARNINGS = frozenset(
 )
 
 _LEASE_STEP_EVENTS = {
-    Tend.MAKE_PERMANENT: Event.CUSTODY_PERMANENT,
-    Tend.RENEW_CUSTODY: Event.CUSTODY_RENEWED,
-    Tend.RENEW_LEASE: Event.LEASE_RENEWED,
-    Tend.RETIRE: Event.RETIRING,
-    Tend.SHORTEN: Event.LEASE_SHORTENED,
-    Tend.REVOKE: Event.LEASE_REVOKED,
-    Tend.RELEASE: Event.CUSTODY_REVOKED,
-    Tend.ROTATE: Event.STATIC_ROLE_ROTATED,
-    Tend.REVOKE_CERTIFICATE: Event.CERTIFICATE_REVOKED,
+    CredentialStep.MAKE_PERMANENT: Event.CUSTODY_PERMANENT,
+    CredentialStep.RENEW_CUSTODY: Event.CUSTODY_RENEWED,
+    CredentialStep.RENEW_LEASE: Event.LEASE_RENEWED,
+    CredentialStep.RETIRE: Event.RETIRING,
+    CredentialStep.SHORTEN: Event.LEASE_SHORTENED,
+    CredentialStep.REVOKE: Event.LEASE_REVOKED,
+    CredentialStep.RELEASE: Event.CUSTODY_REVOKED,
+    CredentialStep.ROTATE: Event.STATIC_ROLE_ROTATED,
+    CredentialStep.REVOKE_CERTIFICATE: Event.CERTIFICATE_REVOKED,
 }
 
 
@@ -66,15 +66,19 @@ class ActionLog:
         self._instance = instance
         self._view: SwarmView | None = None
 
-    def follow(self, view: SwarmView) -> None:
+    def set_view(self, view: SwarmView) -> None:
         """Set the view of the swarm from which the following actions were planned."""
         self._view = view
 
-    def tell(self, outcome: Outcome) -> None:
+    follow = set_view  # released name
+
+    def log_action(self, outcome: Outcome) -> None:
         """Log the outcome of an action. The bridge's own bookkeeping is logged at debug level."""
         action = outcome.action
-        for fact in facts_of(action, self._instance, self._view):
-            self._log_outcome(outcome, self._log.bind(reason=str(action.reason), **fact.fields))
+        for subject in subjects_of(action, self._instance, self._view):
+            self._log_outcome(outcome, self._log.bind(reason=str(action.reason), **subject.fields))
+
+    tell = log_action  # released name
 
     @staticmethod
     def _log_outcome(outcome: Outcome, log: Log) -> None:
@@ -115,11 +119,11 @@ def event_of(action: Action) -> Event:
         case RemoveSecret():
             return Event.STRAY_REMOVED if action.stray else Event.PRUNED
         case Annotate() | NoteState():
-            return action.transition
+            return action.log_event
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Fact:
+class ActionSubject:
     """The subject of an action, for one secret and one service.
 
     Attributes:
@@ -145,26 +149,26 @@ class Fact:
         return {key: value for key, value in asdict(self).items() if value not in ("", None)}
 
 
-def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fact, ...]:
+def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[ActionSubject, ...]:
     """Return the facts of an action: one for each secret that it concerns, and at least one.
 
     Args:
         view: The swarm from which the action was planned; None if unknown.
     """
-    versions = {} if view is None else view.mirror_by_id
+    versions = {} if view is None else view.version_by_id
     match action:
         case CreateSecret():
-            return (_creation_fact(action, instance, action.identity),)
+            return (_creation_subject(action, instance, action.identity),)
         case MintGeneration():
-            identity = Identity(action.source, ONE_LIFE, action.version, ONE_LIFE)
-            return (_creation_fact(action, instance, identity),)
+            identity = Identity(action.source, ROLE_PATH_CREATED, action.version, ROLE_PATH_CREATED)
+            return (_creation_subject(action, instance, identity),)
         case TendGeneration() | RemoveSecret():
-            return (_action_fact(action, versions.get(action.secret_id)),)
+            return (_action_subject(action, versions.get(action.secret_id)),)
         case Annotate():
-            if adopted := action.adopts:
-                return (_creation_fact(action, instance, adopted),)
+            if adopted := action.adopted_identity:
+                return (_creation_subject(action, instance, adopted),)
             return (
-                _action_fact(
+                _action_subject(
                     action, versions.get(action.secret_id), _service_name(action.service_id, view)
                 ),
             )
@@ -172,42 +176,44 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
             is_rollback = action.reason == Reason.GOING_BACK
             service = action.service_name
             return tuple(
-                _swap_fact(swap, service, versions, is_rollback=is_rollback)
+                _swap_subject(swap, service, versions, is_rollback=is_rollback)
                 for swap in action.swaps
             )
         case WakeUpdater():
-            rolled = view.rolling_to(instance, action.service_id) if view else ()
-            facts = tuple(_version_fact(version, action.service_name) for version in rolled)
-            return facts or (Fact(service=action.service_name),)
+            rolled = view.versions_rolling_to(instance, action.service_id) if view else ()
+            facts = tuple(_version_subject(version, action.service_name) for version in rolled)
+            return facts or (ActionSubject(service=action.service_name),)
         case SwitchAlias():
-            return (_version_fact(action.version, ""),)
+            return (_version_subject(action.version, ""),)
         case NoteState():
-            return (Fact(secret=action.secret),)
+            return (ActionSubject(secret=action.secret),)
 
 
-def _creation_fact(
+def _creation_subject(
     action: CreateSecret | MintGeneration | Annotate, instance: str, identity: Identity
-) -> Fact:
-    return Fact(
+) -> ActionSubject:
+    return ActionSubject(
         secret=action.secret,
         version=identity.version,
-        rotation=rotation_of(instance, action.secret, identity),
+        rotation=rotation_name(instance, action.secret, identity),
         docker_secret=action.docker_name,
     )
 
 
-def _action_fact(
+def _action_subject(
     action: TendGeneration | RemoveSecret | Annotate,
     version: SecretVersion | None,
     service: str = "",
-) -> Fact:
+) -> ActionSubject:
     if version is None:
-        return Fact(secret=action.secret, service=service, docker_secret=action.docker_name)
-    return _version_fact(version, service)
+        return ActionSubject(
+            secret=action.secret, service=service, docker_secret=action.docker_name
+        )
+    return _version_subject(version, service)
 
 
-def _version_fact(version: SecretVersion, service: str) -> Fact:
-    return Fact(
+def _version_subject(version: SecretVersion, service: str) -> ActionSubject:
+    return ActionSubject(
         secret=version.secret,
         service=service,
         version=version.identity.version,
@@ -221,9 +227,9 @@ def _service_name(service_id: str, view: SwarmView | None) -> str:
     return service.name if service else ""
 
 
-def _swap_fact(
+def _swap_subject(
     swap: Swap, service: str, versions: Mapping[str, SecretVersion], *, is_rollback: bool
-) -> Fact:
+) -> ActionSubject:
     target = versions.get(swap.to_id)
     former = max(
         (version for secret_id in swap.replaces if (version := versions.get(secret_id))),
@@ -231,7 +237,7 @@ def _swap_fact(
         default=None,
     )
     rotated = former if is_rollback and former else target
-    return Fact(
+    return ActionSubject(
         secret=swap.secret,
         service=service,
         version=target.identity.version if target else None,
@@ -239,3 +245,8 @@ def _swap_fact(
         rotation=rotated.rotation if rotated else "",
         docker_secret=swap.to_name,
     )
+
+
+# Former names, which are released.
+Fact = ActionSubject
+facts_of = subjects_of

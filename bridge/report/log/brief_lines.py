@@ -8,7 +8,7 @@ from typing import Any
 from bridge import encode
 from bridge.model.advice.step import Setting
 from bridge.model.reasons import Reason
-from bridge.model.reporting.events import EVENTS, EVERY_LINE, Event
+from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, Event
 from bridge.report.remedies import remedy
 
 _IN_LIVE_LINES = frozenset(
@@ -38,7 +38,7 @@ _NOTABLE = frozenset(
 _WITH_REMEDY = (Event.HELD, Event.SET_ASIDE, Event.REFUSED)
 """Events that require an operator to act."""
 
-_OMITTED_FIELDS = frozenset(EVERY_LINE) | {
+_OMITTED_FIELDS = frozenset(COMMON_FIELDS) | {
     *("rotation", "docker_secret", "secret", "service", "version", "former"),
     *("reason", "message", "wanted", "state", "vault_version", "running_version"),
 }
@@ -47,7 +47,7 @@ _OMITTED_FIELDS = frozenset(EVERY_LINE) | {
 _Configured = Mapping[str, Sequence[Setting]]
 
 
-def brief(
+def brief_formatter(
     kinds: Mapping[str, str], *, table: bool, configured: _Configured | None = None
 ) -> Callable[[Mapping[str, Any]], str]:
     """Return a formatter that turns a log line into a sentence, or into "" to suppress it.
@@ -94,3 +94,7 @@ def _sentence(
         service, settings = str(line.get("service", "")), configured.get(name, ())
         advice = remedy(reason, name, service, kind=kinds.get(name, ""), configured=settings)
     return f"{sentence}\n  To do: {advice}" if advice else sentence
+
+
+# Former names, which are released.
+brief = brief_formatter

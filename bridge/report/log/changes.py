@@ -13,12 +13,12 @@ from bridge.errors import SwarmError
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
-from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import timestamp
-from bridge.runtime.logs import Log, where
+from bridge.runtime.logs import Log, describe_traceback
 
-MANY = 5
+MAX_SIMILAR_LINES = 5
 """Maximum number of similar lines in a cycle; more are summarized in one, as is any outage."""
 
 _WARNINGS = {
@@ -53,12 +53,14 @@ class StateLog:
         self._warned: set[tuple[str, str, str]] = set()
         self._rotations: dict[str, str] = {}
 
-    def know(self, outcome: Outcome) -> None:
+    def mark_as_logged(self, outcome: Outcome) -> None:
         """Record a refusal that was logged already, so that its hold is not logged again."""
         if outcome.verdict and (secret := getattr(outcome.action, "secret", "")):
             self._held.add((secret, "", str(outcome.verdict.reason)))
 
-    def tell(self, plan: Plan) -> None:
+    know = mark_as_logged  # released name
+
+    def log_changes(self, plan: Plan) -> None:
         """Log the states, holds and warnings that have changed since the previous plan.
 
         If a state only results from a hold, only the hold is logged.
@@ -76,6 +78,8 @@ class StateLog:
         retrying = {key for key in self._held if (key[0], key[2]) in refused}
         self._log_lifted_holds(sorted(self._held - holds.keys() - retrying))
         self._held = set(holds) | retrying
+
+    tell = log_changes  # released name
 
     def _forget_removed(self, conditions: Collection[Condition]) -> None:
         """Drop the states of secrets that are gone: those of a tree come and go without end."""
@@ -141,7 +145,7 @@ class StateLog:
                 self._states[condition.name] = state
                 changed.append(condition)
         for group in _groups(changed, lambda c: f"{c.state} {c.reason}"):
-            if len(group) > MANY:
+            if len(group) > MAX_SIMILAR_LINES:
                 fields = {"state": str(group[0].state), "reason": str(group[0].reason)}
                 self._log.info(Event.STATE, count=len(group), **fields)
                 continue
@@ -151,7 +155,7 @@ class StateLog:
 
 def _is_summarized(reason: str, count: int) -> bool:
     """Return whether this many equal events are logged as one line."""
-    return count > (1 if reason in VAULT_AWAY else MANY)
+    return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
 
 
 def _is_held(condition: Condition, holds: Collection[tuple[str, str]]) -> bool:
@@ -175,7 +179,7 @@ def _fields(condition: Condition) -> dict[str, object]:
     return fields | {key: value for key, value in optional.items() if value}
 
 
-class Lifecycle:
+class LifecycleLog:
     """Logs changes of leadership, and failing cycles.
 
     Args:
@@ -186,25 +190,29 @@ class Lifecycle:
         self._log = log
         self._error_type: type[Exception] | None = None
 
-    def tell_lead(self, leader: str, *, leads: bool) -> None:
+    def log_leadership(self, leader: str, *, leads: bool) -> None:
         """Log that this bridge has become the leader, or that it stands by for a known host."""
         if leads:
             self._log.info(Event.LEADS)
         elif leader:
             self._log.info(Event.STANDS_BY, leader=leader)
 
-    def tell_given_up(self, error: Exception) -> None:
+    tell_lead = log_leadership  # released name
+
+    def log_cancelled_cycle(self, error: Exception) -> None:
         """Log that a cycle was cancelled."""
         self._log.warning(Event.CYCLE_CANCELLED, message=str(error))
 
-    def tell_trouble(self, error: Exception) -> str:
+    tell_given_up = log_cancelled_cycle  # released name
+
+    def log_cycle_error(self, error: Exception) -> str:
         """Log why a cycle failed, once for consecutive errors of one type.
 
         Returns:
             The error message, which contains no secret value.
         """
         is_swarm_error = isinstance(error, SwarmError)
-        message = str(error) if is_swarm_error else f"unexpected error: {where(error)}"
+        message = str(error) if is_swarm_error else f"unexpected error: {describe_traceback(error)}"
         error_type = SwarmError if is_swarm_error else type(error)
         if self._error_type == error_type:
             return message
@@ -212,16 +220,24 @@ class Lifecycle:
         if is_swarm_error:
             self._log.warning(Event.SWARM_UNREACHABLE, message=message)
         else:
-            self._log.error(Event.CYCLE_FAILED, error=where(error))
+            self._log.error(Event.CYCLE_FAILED, error=describe_traceback(error))
         return message
 
-    def log_token_end(self, at: float) -> None:
+    tell_trouble = log_cycle_error  # released name
+
+    def log_token_expiry(self, at: float) -> None:
         """Warn that the token in the bridge's file has reached its maximum TTL."""
         message = f"the bridge's token expires at {timestamp(at)}: put a fresh one into its file"
         self._log.warning(Event.TOKEN_ENDING, message=message)
 
-    def tell_cycle(self) -> None:
+    def record_successful_cycle(self) -> None:
         """Record a successful cycle, and log the recovery if the previous one failed."""
         if self._error_type is not None:
             self._log.info(Event.CYCLES_RESUMED)
         self._error_type = None
+
+    tell_cycle = record_successful_cycle  # released name
+
+
+# Former names, which are released.
+Lifecycle = LifecycleLog

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bridge.model.reasons import Reason, State
-from bridge.model.reporting.events import EVENTS, EVERY_LINE, FIELDS, Event
+from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS, Event
 
 Json = dict[str, Any]
 
@@ -36,7 +36,7 @@ def log_schema() -> Json:
             name: {**_TYPES[kind], "description": meaning}
             for name, (kind, meaning) in FIELDS.items()
         },
-        "required": list(EVERY_LINE),
+        "required": list(COMMON_FIELDS),
         "additionalProperties": False,
         "allOf": [
             {
@@ -54,7 +54,7 @@ def field_table() -> Iterator[str]:
     yield "| field | type | meaning |"
     yield "| --- | --- | --- |"
     for name, (kind, meaning) in FIELDS.items():
-        always = " On every line." if name in EVERY_LINE else ""
+        always = " On every line." if name in COMMON_FIELDS else ""
         yield f"| `{name}` | {kind} | {meaning}.{always} |"
 
 

@@ -7,10 +7,10 @@ reports them, so a problem appears once.
 from bridge.report.metrics.exporter import (
     CYCLE_BUCKETS,
     LAG_BUCKETS,
+    LEADER_STALE_SECONDS,
     OPEN_METRICS,
-    OUTDATED,
+    PROMETHEUS_TEXT,
     ROLL_BUCKETS,
-    TEXT,
     Metrics,
     action_name,
 )
@@ -25,3 +25,8 @@ __all__ = [
     "Metrics",
     "action_name",
 ]
+
+
+# Former names, which are released.
+OUTDATED = LEADER_STALE_SECONDS
+TEXT = PROMETHEUS_TEXT

@@ -12,7 +12,7 @@ from enum import StrEnum
 PREFIX = "vault_bridge_"
 
 
-class Kind(StrEnum):
+class MetricType(StrEnum):
     """A Prometheus metric type."""
 
     GAUGE = "gauge"
@@ -32,21 +32,27 @@ class Metric:
 
     name: str
     text: str
-    kind: Kind = Kind.GAUGE
+    kind: MetricType = MetricType.GAUGE
     labels: tuple[str, ...] = ()
     leader: bool = False
 
     @property
-    def full(self) -> str:
+    def full_name(self) -> str:
         """The name with the prefix."""
         return PREFIX + self.name
 
+    full = full_name  # released name
 
-def _bridge_metric(name: str, text: str, *labels: str, kind: Kind = Kind.GAUGE) -> Metric:
+
+def _bridge_metric(
+    name: str, text: str, *labels: str, kind: MetricType = MetricType.GAUGE
+) -> Metric:
     return Metric(name=name, text=text, kind=kind, labels=labels)
 
 
-def _leader_metric(name: str, text: str, *labels: str, kind: Kind = Kind.GAUGE) -> Metric:
+def _leader_metric(
+    name: str, text: str, *labels: str, kind: MetricType = MetricType.GAUGE
+) -> Metric:
     return Metric(name=name, text=text, kind=kind, labels=labels, leader=True)
 
 
@@ -71,23 +77,23 @@ LAST_CYCLE = _bridge_metric(
     "last_cycle_timestamp_seconds", "When the last cycle ended or failed, in Unix time."
 )
 CYCLE_SECONDS = _bridge_metric(
-    "cycle_duration_seconds", "How long cycles took.", kind=Kind.HISTOGRAM
+    "cycle_duration_seconds", "How long cycles took.", kind=MetricType.HISTOGRAM
 )
 CYCLES = _bridge_metric(
-    "cycles_total", "Cycles by outcome: done, failed.", "outcome", kind=Kind.COUNTER
+    "cycles_total", "Cycles by outcome: done, failed.", "outcome", kind=MetricType.COUNTER
 )
 VAULT_REQUESTS = _bridge_metric(
     "vault_requests_total",
     "Requests to Vault by outcome: done, refused (an error about the request itself), unavailable"
     " (sealed, a standby, overloaded), no_answer, given_up (by the bridge).",
     "outcome",
-    kind=Kind.COUNTER,
+    kind=MetricType.COUNTER,
 )
 ENGINE_REQUESTS = _bridge_metric(
     "engine_requests_total",
     "Requests to the Docker engine, by the same outcomes.",
     "outcome",
-    kind=Kind.COUNTER,
+    kind=MetricType.COUNTER,
 )
 
 NOTIFICATIONS = _bridge_metric(
@@ -95,7 +101,7 @@ NOTIFICATIONS = _bridge_metric(
     "Notifications by outcome: delivered, failed (one attempt, which is retried), given_up (after"
     " an hour), dropped (too many waited).",
     "outcome",
-    kind=Kind.COUNTER,
+    kind=MetricType.COUNTER,
 )
 
 # --- Vault, as the leader sees it -----------------------------------------------------------------
@@ -197,7 +203,7 @@ ROTATION_LAG = _leader_metric(
     "rotation_lag_seconds",
     "The same over all secrets, by stage: mirrored, first_task, last_task.",
     "stage",
-    kind=Kind.HISTOGRAM,
+    kind=MetricType.HISTOGRAM,
 )
 
 # --- leases ---------------------------------------------------------------------------------------
@@ -228,7 +234,7 @@ CERTIFICATE_EXPIRES = _leader_metric(
     "When the oldest certificate in use expires, or its issuer if that is earlier, in Unix time.",
     "secret",
 )
-HARD_END = _leader_metric(
+MAXIMUM_EXPIRY = _leader_metric(
     "lease_hard_end_timestamp_seconds",
     "When the credential of a generation expires in any case, in Unix time.",
     "secret",
@@ -248,12 +254,12 @@ ROLLS = _leader_metric(
     "Rolls of services by outcome: begun, converged (and baked), failed (the version was set"
     " aside), went_back (rolled back by the bridge; Swarm's own rollbacks are not counted).",
     "outcome",
-    kind=Kind.COUNTER,
+    kind=MetricType.COUNTER,
 )
 ROLL_SECONDS = _leader_metric(
     "roll_duration_seconds",
     "How long rolls took, from their start to the end of their bake.",
-    kind=Kind.HISTOGRAM,
+    kind=MetricType.HISTOGRAM,
 )
 ACTIONS = _leader_metric(
     "actions_total",
@@ -261,7 +267,7 @@ ACTIONS = _leader_metric(
     " another outcome than done are refused renewals.",
     "action",
     "outcome",
-    kind=Kind.COUNTER,
+    kind=MetricType.COUNTER,
 )
 
 METRICS: tuple[Metric, ...] = tuple(
@@ -277,3 +283,7 @@ STAGES = MIRRORED, FIRST_TASK, LAST_TASK = "mirrored", "first_task", "last_task"
 
 ROLL_OUTCOMES = BEGUN, CONVERGED, FAILED, WENT_BACK = "begun", "converged", "failed", "went_back"
 """Values of the outcome of a roll."""
+
+
+# Former names, which are released.
+Kind = MetricType

@@ -35,22 +35,22 @@ from bridge.model.cycle.actions import (
     TendGeneration,
     WakeUpdater,
 )
-from bridge.model.cycle.leadership import TTL
+from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.events import Event
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import INSTANCE, REMADE
-from bridge.model.versions.names import rotation_of
-from bridge.report.http.answers import Answer, Known
+from bridge.model.versions.names import rotation_name
+from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.http.probes import readyz
 from bridge.report.metrics import definitions as names
 from bridge.report.metrics.definitions import Metric
-from bridge.report.metrics.states import Lag, gauge, outage_gauges, servers, states
+from bridge.report.metrics.states import Lag, gauge, outage_gauges, state_metrics, vault_metrics
 from bridge.runtime.counters import ENGINE, NOTIFICATIONS, VAULT, Counters
 
-TEXT = "text/plain; version=0.0.4; charset=utf-8"
+PROMETHEUS_TEXT = "text/plain; version=0.0.4; charset=utf-8"
 OPEN_METRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 _EOF = b"# EOF\n"
 """The last line of OpenMetrics."""
@@ -59,7 +59,7 @@ CYCLE_BUCKETS = (0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0)
 ROLL_BUCKETS = (5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0)
 LAG_BUCKETS = (1.0, 3.0, 10.0, 30.0, 60.0, 300.0, 1800.0, 7200.0, 86400.0)
 
-OUTDATED = TTL * 2 / 3
+LEADER_STALE_SECONDS = LEADER_LEASE_TTL * 2 / 3
 """Seconds after which a bridge whose cycles fail no longer counts as the leader."""
 
 
@@ -112,9 +112,9 @@ class Metrics:
         """
         match outcome.action:
             case CreateSecret() as create if not outcome.message and REMADE not in create.labels:
-                created = instant(create.identity.created) / 1e9
+                created = parse_nanoseconds(create.identity.created) / 1e9
                 instance = create.labels.get(INSTANCE, "")
-                rotation = rotation_of(instance, create.secret, create.identity)
+                rotation = rotation_name(instance, create.secret, create.identity)
                 self._lags[create.secret] = Lag(rotation, {})
                 self._rotating[create.secret] = create.docker_name, created
                 lag = max(0.0, report.at - created)
@@ -122,13 +122,15 @@ class Metrics:
             case RollService() as roll:
                 is_rollback = roll.reason == Reason.GOING_BACK
                 self._rolls.labels(names.WENT_BACK if is_rollback else names.BEGUN).inc()
-            case Annotate(transition=Event.CONVERGED) as note:
+            case Annotate(log_event=Event.CONVERGED) as note:
                 exemplar = _exemplar_of(note, report)
                 for seconds in note.durations:
                     self._rolls.labels(names.CONVERGED).inc(1, exemplar)
                     self._roll_seconds.observe(seconds, exemplar)
             case Annotate(reason=Reason.ROLL_FAILED) as note:
-                self._rolls.labels(names.FAILED).inc(note.quarantines, _exemplar_of(note, report))
+                self._rolls.labels(names.FAILED).inc(
+                    note.quarantine_count, _exemplar_of(note, report)
+                )
             case _:
                 pass
 
@@ -164,19 +166,21 @@ class Metrics:
 
     # --- answering scrapes -----------------------------------------------------------------------
 
-    def page(self, known: Known) -> Answer:
+    def page(self, known: BridgeState) -> HttpResponse:
         """Return all metrics, in Prometheus' text format or in that of OpenMetrics."""
-        content_type = OPEN_METRICS if "application/openmetrics-text" in known.accept else TEXT
+        content_type = (
+            OPEN_METRICS if "application/openmetrics-text" in known.accept else PROMETHEUS_TEXT
+        )
         counters = _exposition(self._registry.collect(), content_type)
         own_metrics = _exposition(self._own_metrics(known), content_type)
         trailer = _EOF if content_type == OPEN_METRICS else b""
-        return Answer(
+        return HttpResponse(
             200,
             content_type,
             counters + own_metrics + self._leader_metrics(known, content_type) + trailer,
         )
 
-    def _leader_metrics(self, bridge_state: Known, content_type: str) -> bytes:
+    def _leader_metrics(self, bridge_state: BridgeState, content_type: str) -> bytes:
         """Return the metrics of the leader; empty if another bridge may lead."""
         if outage := bridge_state.vitals.outage:
             # The states are unknown now, but the alerts on expiries must still be able to fire.
@@ -184,26 +188,26 @@ class Metrics:
         leader_report = bridge_state.seen
         cycle_error = bridge_state.report is not None and bridge_state.report.trouble
         if leader_report is None or (
-            cycle_error and bridge_state.now - leader_report.at > OUTDATED
+            cycle_error and bridge_state.now - leader_report.at > LEADER_STALE_SECONDS
         ):
             self._leader_cache.clear()
             return b""
         cached_report, text = self._leader_cache.get(content_type, (None, b""))
         if cached_report is not leader_report:
             families = [
-                *servers(bridge_state, leader_report),
-                *states(bridge_state, leader_report, dict(self._lags)),
+                *vault_metrics(bridge_state, leader_report),
+                *state_metrics(bridge_state, leader_report, dict(self._lags)),
             ]
             text = _exposition(families, content_type)
             self._leader_cache[content_type] = leader_report, text
         return text
 
     def _own_metrics(
-        self, bridge_state: Known
+        self, bridge_state: BridgeState
     ) -> Iterator[GaugeMetricFamily | CounterMetricFamily]:
         """Yield the metrics that each bridge has about itself."""
         report = bridge_state.report
-        works = not bridge_state.trouble
+        works = not bridge_state.cycle_error
         yield gauge(names.BUILD_INFO, ((__version__,), 1))
         yield gauge(names.LEADER, ((), float(report is not None and report.leads and works)))
         yield gauge(names.READY, ((), float(readyz(bridge_state).status == HTTPStatus.OK)))
@@ -243,22 +247,24 @@ def _exemplar(rotation: str) -> dict[str, str]:
 
 
 def _exemplar_of(note: Annotate, report: CycleReport) -> dict[str, str] | None:
-    version = report.world.swarm.mirror_by_id.get(note.secret_id) if report.world else None
+    version = report.world.swarm.version_by_id.get(note.secret_id) if report.world else None
     return _exemplar(version.rotation) if version else None
 
 
 def _counter(metric: Metric, registry: CollectorRegistry) -> Counter:
-    return Counter(metric.full, metric.text, metric.labels, registry=registry)
+    return Counter(metric.full_name, metric.text, metric.labels, registry=registry)
 
 
 def _histogram(
     metric: Metric, registry: CollectorRegistry, buckets: tuple[float, ...]
 ) -> Histogram:
-    return Histogram(metric.full, metric.text, metric.labels, registry=registry, buckets=buckets)
+    return Histogram(
+        metric.full_name, metric.text, metric.labels, registry=registry, buckets=buckets
+    )
 
 
 def _counter_family(metric: Metric, counters: Counters[Any]) -> CounterMetricFamily:
-    family = CounterMetricFamily(metric.full, metric.text, labels=metric.labels)
+    family = CounterMetricFamily(metric.full_name, metric.text, labels=metric.labels)
     for outcome, count in counters.counts().items():
         family.add_metric((outcome,), count)
     return family

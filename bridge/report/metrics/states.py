@@ -13,11 +13,11 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import NOT_CONFIGURED, Reason, State
 from bridge.model.reporting.outage import Outage
-from bridge.model.reporting.vitals import words_of_vault
+from bridge.model.reporting.vitals import vault_problem_message
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant
-from bridge.model.vault.view import NOT_YET
-from bridge.report.http.answers import Known
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.vault.view import NOT_READ_YET
+from bridge.report.http.answers import BridgeState
 from bridge.report.metrics import definitions as names
 from bridge.report.metrics.definitions import Metric
 
@@ -41,14 +41,16 @@ Lags = Mapping[str, Lag]
 
 def gauge(metric: Metric, *samples: tuple[tuple[str, ...], float | None]) -> GaugeMetricFamily:
     """Return a gauge from pairs of label values and a value; a value of None is omitted."""
-    family = GaugeMetricFamily(metric.full, metric.text, labels=metric.labels)
+    family = GaugeMetricFamily(metric.full_name, metric.text, labels=metric.labels)
     for labels, value in samples:
         if value is not None:
             family.add_metric(labels, value)
     return family
 
 
-def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[GaugeMetricFamily]:
+def state_metrics(
+    bridge_state: BridgeState, report: CycleReport, lags: Lags
+) -> Iterator[GaugeMetricFamily]:
     """Yield the leader's metrics of secrets, services and leases.
 
     Args:
@@ -102,7 +104,9 @@ def _failure_gauges(
     yield gauge(names.DOWN_AFTER_UPDATE, *((labels, 1) for labels in down))
 
 
-def _unchecked_gauge(bridge_state: Known, conditions: tuple[Condition, ...]) -> GaugeMetricFamily:
+def _unchecked_gauge(
+    bridge_state: BridgeState, conditions: tuple[Condition, ...]
+) -> GaugeMetricFamily:
     prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
     return gauge(
         names.UNCHECKED,
@@ -131,11 +135,11 @@ def _lag_samples(
 ) -> Iterator[tuple[tuple[str, ...], float]]:
     """Yield the lags of the newest versions. The swarm itself records when each was mirrored."""
     for condition in conditions:
-        versions = swarm.mirrors_of(instance, condition.name)
+        versions = swarm.versions_of(instance, condition.name)
         if not versions or versions[0].identity.version != condition.vault_version:
             continue
         if not versions[0].remade:
-            seconds = versions[0].created - instant(versions[0].identity.created) / 1e9
+            seconds = versions[0].created - parse_nanoseconds(versions[0].identity.created) / 1e9
             yield (condition.name, names.MIRRORED), max(0.0, seconds)
         lag = lags.get(condition.name)
         if lag and lag.rotation == versions[0].rotation:
@@ -153,7 +157,7 @@ def _lease_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFami
     static = [(name, lease) for name, lease in leases if lease.static]
     for metric, selected, attribute in (
         (names.LEASE_EXPIRES, dynamic, "lease_ends"),
-        (names.HARD_END, dynamic, "hard_end"),
+        (names.MAXIMUM_EXPIRY, dynamic, "hard_end"),
         (names.CUSTODY_EXPIRES, dynamic, "custody_ends"),
         (names.STATIC_ROTATION, static, "lease_ends"),
     ):
@@ -172,7 +176,7 @@ def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
     static = [credential for credential in outage.credentials if credential.static]
     for metric, selected, attribute in (
         (names.LEASE_EXPIRES, dynamic, "expires"),
-        (names.HARD_END, dynamic, "hard_end"),
+        (names.MAXIMUM_EXPIRY, dynamic, "hard_end"),
         (names.CUSTODY_EXPIRES, dynamic, "custody_expires"),
         (names.STATIC_ROTATION, static, "expires"),
     ):
@@ -189,17 +193,22 @@ def _certificate_expiry(condition: Condition) -> float | None:
     return certificate.hard_end if certificate else None
 
 
-def servers(bridge_state: Known, report: CycleReport) -> Iterator[GaugeMetricFamily]:
+def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[GaugeMetricFamily]:
     """Yield the leader's metrics of Vault and of the bridge's own credential."""
     if report.world is None:
         return
     view = report.world.vault
     wanted_period = bridge_state.settings.poll_interval
     period = (report.holder.watch_period if report.holder else 0.0) or None
-    yield gauge(names.VAULT_UP, ((), float(not words_of_vault(view))))
-    answered = (source for source, document in view.paths.items() if document != NOT_YET)
-    oldest = min(map(view.asked_at, answered), default=None)
+    yield gauge(names.VAULT_UP, ((), float(not vault_problem_message(view))))
+    answered = (source for source, document in view.paths.items() if document != NOT_READ_YET)
+    oldest = min(map(view.queried_at, answered), default=None)
     yield gauge(names.OLDEST_ANSWER, ((), oldest))
     yield gauge(names.WATCH_PERIOD, ((), period))
     yield gauge(names.WATCH_PERIOD_WANTED, ((), wanted_period or period))
     yield gauge(names.CREDENTIAL_EXPIRES, ((), report.credential_ends))
+
+
+# Former names, which are released.
+states = state_metrics
+servers = vault_metrics

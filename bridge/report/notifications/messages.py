@@ -6,14 +6,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.model.configuration.notification import Message, Topic
-from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step, without_lease_ids
-from bridge.report.notifications.problems import SWARM_AWAY, Facts, Place
+from bridge.report.notifications.problems import SWARM_UNAVAILABLE, CycleFacts, ProblemSubject
 from bridge.report.remedies import remedy
 
-MANY = 10
+MAX_LINES = 10
 """Maximum number of lines in one message; further ones are only counted."""
 
 _TITLES = {
@@ -27,8 +27,12 @@ _TITLES = {
 }
 
 
-def troubled(
-    event: Topic, cause: str, descriptions: Mapping[Place, str], since: float, facts: Facts
+def problem_message(
+    event: Topic,
+    cause: str,
+    descriptions: Mapping[ProblemSubject, str],
+    since: float,
+    facts: CycleFacts,
 ) -> Message:
     """Return the message for the problems with one cause, including the remedy.
 
@@ -37,7 +41,7 @@ def troubled(
         since: When the first problem began, seconds since the epoch.
     """
     lines = _lines({_subject_name(subject): text for subject, text in descriptions.items()})
-    lines += [facts.first_end] if facts.first_end and cause in VAULT_AWAY else []
+    lines += [facts.first_end] if facts.first_end and cause in VAULT_UNAVAILABLE else []
     footer = [
         "",
         *_remedy_lines(cause, descriptions, facts),
@@ -49,11 +53,11 @@ def troubled(
     return replace(message, remedy="\n".join(footer))
 
 
-def recovered(
-    causes: Mapping[Place, Sequence[str]],
+def recovery_message(
+    causes: Mapping[ProblemSubject, Sequence[str]],
     at: float,
     instance: str,
-    unresolved: Collection[Place] = (),
+    unresolved: Collection[ProblemSubject] = (),
 ) -> Message:
     """Return the message that problems are resolved.
 
@@ -76,7 +80,7 @@ def recovered(
     return replace(message, for_pagers=not unresolved)
 
 
-def happened(
+def event_message(
     event: Topic, cause: str, descriptions: Mapping[str, str], at: float, instance: str
 ) -> Message:
     """Return the message for one-off events, such as completed rotations.
@@ -90,7 +94,7 @@ def happened(
     return replace(message, for_pagers=event != Topic.ROTATED)
 
 
-def trial(instance: str) -> Message:
+def trial_message(instance: str) -> Message:
     """Return the message of ``vault-bridge notify --test``."""
     title = f"Test [vault-bridge {instance}]"
     body = "Sent by `vault-bridge notify --test`: messages of this bridge arrive here."
@@ -107,7 +111,7 @@ def _message(
     return Message(event, title, "\n".join(lines))
 
 
-def _subject_name(subject: Place) -> str:
+def _subject_name(subject: ProblemSubject) -> str:
     name = _secret_name(subject.secret)
     return f"{name} on {subject.service}" if subject.service else name
 
@@ -121,17 +125,21 @@ def _lines(descriptions: Mapping[str, str]) -> list[str]:
     if len(descriptions) > 1 and len(set(descriptions.values())) == 1:
         return [next(iter(descriptions.values())), _name_list(sorted(descriptions))]
     lines = [f"{name}: {text}" if text else name for name, text in descriptions.items()]
-    return lines[:MANY] + ([f"and {len(lines) - MANY} more"] if len(lines) > MANY else [])
+    return lines[:MAX_LINES] + (
+        [f"and {len(lines) - MAX_LINES} more"] if len(lines) > MAX_LINES else []
+    )
 
 
 def _name_list(names: Sequence[str]) -> str:
-    remainder = [f"and {len(names) - MANY} more"] if len(names) > MANY else []
-    return ", ".join([*names[:MANY], *remainder])
+    remainder = [f"and {len(names) - MAX_LINES} more"] if len(names) > MAX_LINES else []
+    return ", ".join([*names[:MAX_LINES], *remainder])
 
 
-def _remedy_lines(cause: str, subjects: Collection[Place], facts: Facts) -> Iterator[str]:
+def _remedy_lines(
+    cause: str, subjects: Collection[ProblemSubject], facts: CycleFacts
+) -> Iterator[str]:
     """Yield the remedies, as ``status`` words them."""
-    if cause == SWARM_AWAY:
+    if cause == SWARM_UNAVAILABLE:
         return
     secrets = list(dict.fromkeys(subject.secret for subject in subjects))
     services = {subject.service for subject in subjects}
@@ -143,7 +151,7 @@ def _remedy_lines(cause: str, subjects: Collection[Place], facts: Facts) -> Iter
             yield f"To do{f' for {_name_list(names)}' if len(names) < len(secrets) else ''}: {step}"
 
 
-def _step(reason: Reason, secret: str, name: str, service: str, facts: Facts) -> str:
+def _step(reason: Reason, secret: str, name: str, service: str, facts: CycleFacts) -> str:
     """Return a secret's next step if the problem is its own or follows from it; else the remedy."""
     condition = facts.conditions.get(secret)
     if condition is None:
@@ -155,6 +163,13 @@ def _step(reason: Reason, secret: str, name: str, service: str, facts: Facts) ->
 
 
 def _closing_hint(cause: str) -> str:
-    if cause == SWARM_AWAY:
+    if cause == SWARM_UNAVAILABLE:
         return "Services keep what they have; nothing is rotated until a manager answers."
     return "`vault-bridge status` shows more."
+
+
+# Former names, which are released.
+troubled = problem_message
+recovered = recovery_message
+happened = event_message
+trial = trial_message

@@ -6,31 +6,31 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from math import inf
 
-from bridge.decide.next_cycle.cadence import ELECTION
+from bridge.decide.next_cycle.cadence import SWARM_ELECTION_TIMEOUT
 from bridge.model.configuration.notification import Topic
 from bridge.model.cycle.actions import Annotate, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import GONE_FROM_VAULT, VAULT_AWAY, Family, Reason, State
+from bridge.model.reasons import GONE_FROM_VAULT, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.outage import Outage
 from bridge.report.outage import describe_outage
-from bridge.report.status.table import first_end
+from bridge.report.status.table import first_expiry_sentence
 
-SWARM_AWAY = "SwarmUnreachable"
+SWARM_UNAVAILABLE = "SwarmUnreachable"
 """The cause if cycles fail because the swarm gives no usable answer."""
 
-NEAR = 3600.0
+DEADLINE_WARNING_SECONDS = 3600.0
 """Seconds before its deadline from which an outage of the swarm endangers leases."""
 
 _NOTICES_OF_DANGER = (Reason.FORCED_BY_EXPIRY, Reason.LEASE_UNSTABLE)
-_GLOBAL_REASONS = VAULT_AWAY | {Reason.STATE_LOST, Reason.MANY_MISSING}
+_GLOBAL_REASONS = VAULT_UNAVAILABLE | {Reason.STATE_LOST, Reason.MANY_MISSING}
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Place:
+class ProblemSubject:
     """The subject of a problem: a topic, and the secret and service that it concerns.
 
     Attributes:
@@ -48,22 +48,24 @@ class Problem:
     """One problem, for as long as it lasts.
 
     Attributes:
-        cause: A ``Reason``, or ``SWARM_AWAY``.
+        cause: A ``Reason``, or ``SWARM_UNAVAILABLE``.
         version: The newest version when a roll failed. A failure of another one is a new problem.
     """
 
-    place: Place
+    place: ProblemSubject
     cause: str
     version: int = 0
 
     @property
-    def whole(self) -> bool:
+    def affects_all_secrets(self) -> bool:
         """Whether its cause affects all secrets."""
-        return self.cause == SWARM_AWAY or self.cause in _GLOBAL_REASONS
+        return self.cause == SWARM_UNAVAILABLE or self.cause in _GLOBAL_REASONS
+
+    whole = affects_all_secrets  # released name
 
 
 @dataclass(frozen=True, slots=True)
-class Happening:
+class OneOffEvent:
     """A one-off event of a cycle, such as a completed rotation; ``words`` describes it."""
 
     event: Topic
@@ -73,7 +75,7 @@ class Happening:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Facts:
+class CycleFacts:
     """The facts of a cycle, for all receivers.
 
     Attributes:
@@ -95,7 +97,7 @@ class Facts:
     leads: bool
     failed: bool
     troubles: Mapping[Problem, str]
-    happened: tuple[Happening, ...]
+    happened: tuple[OneOffEvent, ...]
     rolling: frozenset[str]
     kinds: Mapping[str, str]
     first_end: str
@@ -103,19 +105,19 @@ class Facts:
     conditions: Mapping[str, Condition] = field(default_factory=dict)
 
 
-def facts_of(report: CycleReport, instance: str) -> Facts:
+def cycle_facts(report: CycleReport, instance: str) -> CycleFacts:
     """Return the facts of a cycle."""
     conditions = report.plan.conditions if report.plan else ()
-    return Facts(
+    return CycleFacts(
         at=report.at,
         instance=instance,
         leads=report.leads,
         failed=report.plan is None and bool(report.trouble),
-        troubles=troubles_of(report, instance),
-        happened=happenings_of(report, instance),
+        troubles=problems_of(report, instance),
+        happened=one_off_events_of(report, instance),
         rolling=frozenset(c.name for c in conditions if _is_rolling(c)),
         kinds={condition.name: condition.kind for condition in conditions},
-        first_end=first_end(conditions, report.at),
+        first_end=first_expiry_sentence(conditions, report.at),
         outage=report.outage is not None,
         conditions={condition.name: condition for condition in conditions},
     )
@@ -127,7 +129,7 @@ def _is_rolling(condition: Condition) -> bool:
     return State.ROLLING in states
 
 
-def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
+def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
     """Return the problems at the end of a cycle, with their descriptions.
 
     After a cycle that failed, only that failure is known.
@@ -136,8 +138,8 @@ def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
     if report.outage:
         return _outage_problems(report.outage, report.trouble, report.at)
     if report.plan is None or report.world is None:
-        subject = Place(Topic.HELD, "", "")
-        return {Problem(subject, SWARM_AWAY): report.trouble} if report.trouble else {}
+        subject = ProblemSubject(Topic.HELD, "", "")
+        return {Problem(subject, SWARM_UNAVAILABLE): report.trouble} if report.trouble else {}
     problems: dict[Problem, str] = {}
     for condition in report.plan.conditions:
         problems.update(_service_problems(condition))
@@ -151,12 +153,14 @@ def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
 def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, str]:
     """Return an outage as a hold, and also as a danger if that cannot wait for ``held_after``."""
     description = f"{error}. {describe_outage(outage)}"
-    problems = {Problem(Place(Topic.HELD, "", ""), SWARM_AWAY): description}
+    problems = {Problem(ProblemSubject(Topic.HELD, "", ""), SWARM_UNAVAILABLE): description}
     left = inf if outage.deadline is None else outage.deadline - now
-    is_near = left < NEAR or not outage.informed
+    is_near = left < DEADLINE_WARNING_SECONDS or not outage.informed
     # An election among the managers wakes nobody, unless the deadline cannot wait for it.
-    if is_near and (now - outage.since >= ELECTION or left < ELECTION):
-        problems[Problem(Place(Topic.LEASE_DANGER, "", ""), SWARM_AWAY)] = description
+    if is_near and (now - outage.since >= SWARM_ELECTION_TIMEOUT or left < SWARM_ELECTION_TIMEOUT):
+        problems[Problem(ProblemSubject(Topic.LEASE_DANGER, "", ""), SWARM_UNAVAILABLE)] = (
+            description
+        )
     return problems
 
 
@@ -173,7 +177,7 @@ def _stale_deploy_problems(plan: Plan) -> Iterator[tuple[Problem, str]]:
     """Yield one problem for a service, however often a tool repeats the deploy."""
     for notice in plan.notices:
         if notice.reason == Reason.STALE_DEPLOY:
-            subject = Place(Topic.STALE_DEPLOY, notice.secret, notice.service)
+            subject = ProblemSubject(Topic.STALE_DEPLOY, notice.secret, notice.service)
             yield Problem(subject, notice.reason), notice.message
 
 
@@ -181,14 +185,17 @@ def _overdue_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
     if condition.overdue:
         own_message = condition.message if condition.reason == Reason.OVERDUE else ""
         description = own_message or "the content in use is older than `max_age`"
-        yield Problem(Place(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE), description
+        yield (
+            Problem(ProblemSubject(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE),
+            description,
+        )
 
 
 def _service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
     newest = max(condition.versions, default=0)
     for service in condition.services:
         if service.state == State.DEGRADED:
-            subject = Place(Topic.FAILED, condition.name, service.name)
+            subject = ProblemSubject(Topic.FAILED, condition.name, service.name)
             yield Problem(subject, service.reason, newest), service.message
 
 
@@ -202,33 +209,37 @@ def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) ->
 
 
 def _hold_problem(hold: Hold, *, many: bool) -> Problem:
-    event = Topic.LEASE_DANGER if hold.reason.family == Family.LEASE else Topic.HELD
+    event = Topic.LEASE_DANGER if hold.reason.family == ReasonFamily.LEASE else Topic.HELD
     if hold.reason == Reason.RELEASE_ROLLED_BACK:
         event = Topic.FAILED  # its team believes that the release is live
     cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
-    return Problem(Place(event, hold.secret, hold.service), cause)
+    return Problem(ProblemSubject(event, hold.secret, hold.service), cause)
 
 
-def happenings_of(report: CycleReport, instance: str) -> tuple[Happening, ...]:
+def one_off_events_of(report: CycleReport, instance: str) -> tuple[OneOffEvent, ...]:
     """Return a cycle's one-off events that deserve a message, in order."""
     if report.world is None:
         return ()
-    happenings = (_happening(outcome, report.world, instance) for outcome in report.outcomes)
-    return tuple(happening for happening in happenings if happening)
+    one_off_events = (
+        _one_off_event(outcome, report.world, instance) for outcome in report.outcomes
+    )
+    return tuple(one_off_event for one_off_event in one_off_events if one_off_event)
 
 
-def _happening(outcome: Outcome, world: World, instance: str) -> Happening | None:
+def _one_off_event(outcome: Outcome, world: World, instance: str) -> OneOffEvent | None:
     action = outcome.action
     if outcome.result != Result.DONE:
         return None
     if isinstance(action, MintGeneration) and action.reason == Reason.LEASE_VANISHED:
-        return Happening(Topic.LEASE_DANGER, action.secret, action.reason, action.why)
-    if not isinstance(action, Annotate) or action.transition != Event.GOOD:
+        return OneOffEvent(Topic.LEASE_DANGER, action.secret, action.reason, action.why)
+    if not isinstance(action, Annotate) or action.log_event != Event.GOOD:
         return None
-    versions = world.swarm.mirrors_of(instance, action.secret)  # the newest first
-    new = world.swarm.mirror_by_id.get(action.secret_id)
+    versions = world.swarm.versions_of(instance, action.secret)  # the newest first
+    new = world.swarm.version_by_id.get(action.secret_id)
     older_good = (
-        version for version in versions if new and version.has_served and version.order < new.order
+        version
+        for version in versions
+        if new and version.counts_as_working and version.order < new.order
     )
     previous = next(older_good, None)
     if new is None or previous is None:
@@ -236,4 +247,13 @@ def _happening(outcome: Outcome, world: World, instance: str) -> Happening | Non
     if new.content_dates.unchanged or new.identity == previous.identity:
         return None  # neither a repeated value nor `resync` is a rotation
     description = f"{previous.name} was replaced by {new.name}"
-    return Happening(Topic.ROTATED, action.secret, Reason.CONVERGED, description)
+    return OneOffEvent(Topic.ROTATED, action.secret, Reason.CONVERGED, description)
+
+
+# Former names, which are released.
+Place = ProblemSubject
+Happening = OneOffEvent
+Facts = CycleFacts
+facts_of = cycle_facts
+troubles_of = problems_of
+happenings_of = one_off_events_of

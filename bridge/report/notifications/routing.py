@@ -29,13 +29,13 @@ from dataclasses import dataclass, field, replace
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import grouped
-from bridge.report.notifications.messages import happened, recovered, troubled
+from bridge.report.notifications.messages import event_message, problem_message, recovery_message
 from bridge.report.notifications.problems import (
-    SWARM_AWAY,
-    Facts,
-    Happening,
-    Place,
+    SWARM_UNAVAILABLE,
+    CycleFacts,
+    OneOffEvent,
     Problem,
+    ProblemSubject,
 )
 
 
@@ -62,69 +62,75 @@ class ReceiverState:
     old: frozenset[Problem] = frozenset()
     told: frozenset[Problem] = frozenset()
     presumed: frozenset[Problem] = frozenset()
-    over: Mapping[Place, float] = field(default_factory=dict)
+    over: Mapping[ProblemSubject, float] = field(default_factory=dict)
     sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
-    happened: tuple[Happening, ...] = ()
+    happened: tuple[OneOffEvent, ...] = ()
     partly_recovered: bool = False
 
 
-KNOWS_NOTHING = ReceiverState()
+INITIAL_RECEIVER_STATE = ReceiverState()
 
 
 def messages_of(
-    receiver: Receiver, former: ReceiverState, facts: Facts
+    receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages for a cycle, and the receiver's new state."""
-    former = _begun_by_outage(_clamp_times(former, facts.at), facts)
+    former = _activated_by_outage(_clamp_times(former, facts.at), facts)
     problems: Mapping[Problem, str] = facts.troubles
     rolling: Collection[str] = facts.rolling
     if facts.failed and former.began is not None:
         # A failed cycle observes nothing, so assume that all earlier problems persist.
         problems = {
-            p: description for p, description in former.words.items() if p.cause != SWARM_AWAY
+            p: description
+            for p, description in former.words.items()
+            if p.cause != SWARM_UNAVAILABLE
         } | dict(problems)
         rolling = {problem.place.secret for problem in former.told}
     elif not facts.leads:
-        return _on_standing_by(receiver, former, facts), KNOWS_NOTHING
+        return _outage_recovery_messages(receiver, former, facts), INITIAL_RECEIVER_STATE
     problems = {p: text for p, text in problems.items() if receiver.concerns(p.place.secret)}
     state = _record_problems(receiver, former, problems, facts.at)
     if former.began is None:
         return (), _as_new_leader(receiver, state, facts)
     new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
     state = replace(state, happened=_without_repeats((*state.happened, *new)))
-    state = _record_resolved(state, {*rolling, *_locked_out(facts)}, facts.at)
+    state = _record_resolved(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
     messages: list[Message] = []
-    for step in (_notify_problems, _notify_recoveries, _notify_happenings):
+    for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
         notified, state = step(receiver, state, facts)
         messages += notified
     return tuple(messages), state
 
 
-def _locked_out(facts: Facts) -> set[str]:
-    return {name for name, condition in facts.conditions.items() if condition.lost}
+def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
+    return {name for name, condition in facts.conditions.items() if condition.has_lost_credential}
 
 
-def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: Facts) -> ReceiverState:
+def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: CycleFacts) -> ReceiverState:
     """Return the state with the inherited problems, including the losses that are being mended."""
     inherited = set(state.since)
-    for name in _locked_out(facts) & facts.rolling:
+    for name in _secrets_with_lost_credential(facts) & facts.rolling:
         if receiver.concerns(name):
-            inherited.add(Problem(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED))
+            inherited.add(
+                Problem(ProblemSubject(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED)
+            )
     return replace(state, old=frozenset(inherited))
 
 
-def _begun_by_outage(state: ReceiverState, facts: Facts) -> ReceiverState:
+def _activated_by_outage(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
     """Let a standby send like a leader in an outage: no leader may be left to report it."""
     return replace(state, began=facts.at) if facts.outage and state.began is None else state
 
 
-def _on_standing_by(receiver: Receiver, former: ReceiverState, facts: Facts) -> tuple[Message, ...]:
+def _outage_recovery_messages(
+    receiver: Receiver, former: ReceiverState, facts: CycleFacts
+) -> tuple[Message, ...]:
     """Return the end of an outage that this bridge has reported, now that another one leads."""
-    causes = {p.place: (p.cause,) for p in sorted(former.told) if p.cause == SWARM_AWAY}
+    causes = {p.place: (p.cause,) for p in sorted(former.told) if p.cause == SWARM_UNAVAILABLE}
     if not causes or Topic.RECOVERED not in receiver.events:
         return ()
     # Only the leader knows whether all is well, so this closes no incident.
-    return (replace(recovered(causes, facts.at, facts.instance), for_pagers=False),)
+    return (replace(recovery_message(causes, facts.at, facts.instance), for_pagers=False),)
 
 
 def _clamp_times(state: ReceiverState, at: float) -> ReceiverState:
@@ -136,9 +142,11 @@ def _clamp_times(state: ReceiverState, at: float) -> ReceiverState:
     )
 
 
-def _without_repeats(happened: Iterable[Happening]) -> tuple[Happening, ...]:
+def _without_repeats(happened: Iterable[OneOffEvent]) -> tuple[OneOffEvent, ...]:
     """Keep only the latest event of each topic and secret, which bounds the backlog."""
-    latest = {(happening.event, happening.secret): happening for happening in happened}
+    latest = {
+        (one_off_event.event, one_off_event.secret): one_off_event for one_off_event in happened
+    }
     return tuple(latest.values())
 
 
@@ -176,7 +184,9 @@ def _record_resolved(state: ReceiverState, rolling: Collection[str], at: float) 
     resolved = {subject: since for subject, since in state.over.items() if subject not in present}
     for problem in state.told:
         subject = problem.place
-        if subject not in present and (problem.whole or subject.secret not in rolling):
+        if subject not in present and (
+            problem.affects_all_secrets or subject.secret not in rolling
+        ):
             resolved.setdefault(subject, at)
     return replace(state, over=resolved)
 
@@ -186,7 +196,7 @@ _Group = tuple[Topic, str]
 
 
 def _notify_problems(
-    receiver: Receiver, state: ReceiverState, facts: Facts
+    receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
     messages: list[Message] = []
     at = facts.at
@@ -196,14 +206,14 @@ def _notify_problems(
         if event not in receiver.events or not any(_is_due(receiver, state, p, at) for p in group):
             continue
         reported = {(p.place.event, p.cause) for p in state.told & state.since.keys()}
-        if group[0].whole and (event, cause) in reported:
+        if group[0].affects_all_secrets and (event, cause) in reported:
             notified.update(group)  # the outage is reported already
             continue
         if _is_too_soon(receiver, sent, (event, cause), at):
             continue
         since = min(state.since[problem] for problem in group)
         descriptions = {problem.place: state.words[problem] for problem in group}
-        messages.append(troubled(event, cause, descriptions, since, facts))
+        messages.append(problem_message(event, cause, descriptions, since, facts))
         notified.update(group)
         sent[event, cause] = at
     return messages, replace(state, told=frozenset(notified), sent=sent)
@@ -223,7 +233,7 @@ def _is_too_soon(
 
 
 def _notify_recoveries(
-    receiver: Receiver, state: ReceiverState, facts: Facts
+    receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
     causes = _due_recoveries(receiver, state, facts.at) if state.over else {}
     if not (causes or state.partly_recovered):
@@ -234,10 +244,10 @@ def _notify_recoveries(
     state = replace(state, over=resolved, told=notified, partly_recovered=bool(unresolved))
     if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
         return [], state
-    return [recovered(causes, facts.at, facts.instance, unresolved)], state
+    return [recovery_message(causes, facts.at, facts.instance, unresolved)], state
 
 
-def _unresolved(receiver: Receiver, state: ReceiverState) -> set[Place]:
+def _unresolved(receiver: Receiver, state: ReceiverState) -> set[ProblemSubject]:
     """Return the subjects with an open or imminent incident, including inherited ones."""
     pending = (
         problem
@@ -253,41 +263,43 @@ def _unresolved(receiver: Receiver, state: ReceiverState) -> set[Place]:
 
 def _due_recoveries(
     receiver: Receiver, state: ReceiverState, at: float
-) -> dict[Place, tuple[str, ...]]:
+) -> dict[ProblemSubject, tuple[str, ...]]:
     """Return the recoveries that are due to be reported, each with its former causes."""
     reported = grouped((problem.place, problem) for problem in sorted(state.told))
     ongoing = {(problem.place.event, problem.cause) for problem in state.since}
-    causes: dict[Place, tuple[str, ...]] = {}
+    causes: dict[ProblemSubject, tuple[str, ...]] = {}
     for subject, since in sorted(state.over.items()):
         elsewhere = [p for p in reported[subject] if (subject.event, p.cause) in ongoing]
         delay = receiver.min_interval if elsewhere else 0.0
-        if not any(problem.whole for problem in elsewhere) and at - since >= delay:
+        if not any(problem.affects_all_secrets for problem in elsewhere) and at - since >= delay:
             causes[subject] = tuple(dict.fromkeys(problem.cause for problem in reported[subject]))
     return causes
 
 
-def _notify_happenings(
-    receiver: Receiver, state: ReceiverState, facts: Facts
+def _notify_one_off_events(
+    receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
     messages: list[Message] = []
-    waiting: list[Happening] = []
+    waiting: list[OneOffEvent] = []
     sent = dict(state.sent)
     groups = grouped(((h.event, h.cause), h) for h in state.happened)
     for (event, cause), group in groups.items():
         if _is_too_soon(receiver, sent, (event, cause), facts.at):
             waiting += group
             continue
-        descriptions = {happening.secret: happening.words for happening in group}
-        messages.append(happened(event, cause, descriptions, facts.at, facts.instance))
+        descriptions = {one_off_event.secret: one_off_event.words for one_off_event in group}
+        messages.append(event_message(event, cause, descriptions, facts.at, facts.instance))
         sent[event, cause] = facts.at
         if event == Topic.LEASE_DANGER:
             state = _with_incidents(state, group)
     return messages, replace(state, happened=tuple(waiting), sent=sent)
 
 
-def _with_incidents(state: ReceiverState, happenings: Iterable[Happening]) -> ReceiverState:
+def _with_incidents(state: ReceiverState, one_off_events: Iterable[OneOffEvent]) -> ReceiverState:
     """Record one-off events as reported problems, so that *recovered* follows them."""
-    opened = {Problem(Place(each.event, each.secret, ""), each.cause) for each in happenings}
+    opened = {
+        Problem(ProblemSubject(each.event, each.secret, ""), each.cause) for each in one_off_events
+    }
     subjects = {problem.place for problem in opened}
     resolved = {subject: since for subject, since in state.over.items() if subject not in subjects}
     return replace(state, told=state.told | opened, over=resolved)

@@ -15,38 +15,38 @@ from dataclasses import replace
 from urllib.parse import parse_qs
 
 from bridge import __version__
-from bridge.report.http.answers import Known
-from bridge.report.page.rows import Scene, details_of, rows_of
-from bridge.report.page.summary import banners, causes, facts, headline
-from bridge.report.page.view import Cause, PageView, Query, Row, Section, Standing, Tone
+from bridge.report.http.answers import BridgeState
+from bridge.report.page.rows import RowContext, details_of, rows_of
+from bridge.report.page.summary import banners, bridge_facts, headline, reason_counts
+from bridge.report.page.view import Attention, PageView, Query, ReasonCount, Row, Section, Severity
 
 ALL_DETAILS = 40
 """Maximum number of rows for which all details are included; beyond it, only requested ones are."""
 
 _TITLES = {
-    Standing.NEEDS: "Needs attention",
-    Standing.MOVES: "Rolling",
-    Standing.WAITS: "Waiting",
-    Standing.CURRENT: "Current",
+    Attention.NEEDS: "Needs attention",
+    Attention.MOVES: "Rolling",
+    Attention.WAITS: "Waiting",
+    Attention.CURRENT: "Current",
 }
 _MIN_ROWS_FOR_CAUSES = 4
 """Number of rows from which a section counts their reasons in its heading."""
 
 
-def page_of(bridge_state: Known, query: Query) -> PageView:
+def page_of(bridge_state: BridgeState, query: Query) -> PageView:
     """Return the whole page: the worst secrets first, and equals in the configuration's order."""
     report = bridge_state.seen
-    scene = Scene.of(bridge_state)
+    context = RowContext.of(bridge_state)
     conditions = (
-        {c.name: c for c in report.plan.conditions} if scene and report and report.plan else {}
+        {c.name: c for c in report.plan.conditions} if context and report and report.plan else {}
     )
-    rows = rows_of(conditions.values(), scene) if scene else []
-    rows.sort(key=lambda row: row.look.rank)
+    rows = rows_of(conditions.values(), context) if context else []
+    rows.sort(key=lambda row: row.symbol.rank)
     shown = [row for row in matching(rows, query) if query.standing in (None, row.standing)]
     all_details = len(shown) <= ALL_DETAILS
-    if scene:
+    if context:
         shown = [
-            replace(row, details=details_of(conditions[row.name], scene))
+            replace(row, details=details_of(conditions[row.name], context))
             if all_details or row.name in query.open
             else row
             for row in shown
@@ -59,24 +59,28 @@ def page_of(bridge_state: Known, query: Query) -> PageView:
         tone=summary.tone,
         headline=summary.text,
         detail=summary.detail,
-        banners=tuple(sorted(banners(bridge_state), key=lambda banner: banner.tone != Tone.BAD)),
-        facts=tuple(facts(bridge_state)),
-        sections=tuple(_section(standing, rows, shown) for standing in Standing),
+        banners=tuple(
+            sorted(banners(bridge_state), key=lambda banner: banner.tone != Severity.BAD)
+        ),
+        facts=tuple(bridge_facts(bridge_state)),
+        sections=tuple(_section(standing, rows, shown) for standing in Attention),
         total=len(rows),
         query=query,
         all_details=all_details,
     )
 
 
-def _section(standing: Standing, rows: Iterable[Row], shown: Iterable[Row]) -> Section:
+def _section(standing: Attention, rows: Iterable[Row], shown: Iterable[Row]) -> Section:
     section_rows = tuple(row for row in shown if row.standing == standing)
-    shows_causes = standing != Standing.CURRENT and len(section_rows) >= _MIN_ROWS_FOR_CAUSES
+    shows_causes = standing != Attention.CURRENT and len(section_rows) >= _MIN_ROWS_FOR_CAUSES
     return Section(
         standing=standing,
         title=_TITLES[standing],
         count=sum(row.standing == standing for row in rows),
         rows=section_rows,
-        causes=tuple(Cause(*pair) for pair in causes(section_rows).items()) if shows_causes else (),
+        causes=tuple(ReasonCount(*pair) for pair in reason_counts(section_rows).items())
+        if shows_causes
+        else (),
     )
 
 
@@ -95,7 +99,7 @@ def read_query(text: str) -> Query:
     requested = parameters.get("state", [""])[-1]
     return Query(
         text=parameters.get("q", [""])[-1].strip()[:_MAX_SEARCH_LENGTH],
-        standing=Standing(requested) if requested in set(Standing) else None,
+        standing=Attention(requested) if requested in set(Attention) else None,
         open=frozenset(parameters.get("open", [])[:_MAX_OPEN_ROWS]),
     )
 
@@ -103,4 +107,4 @@ def read_query(text: str) -> Query:
 def matching(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
     """Return the rows that contain every word of the search, whatever their standing."""
     words = query.text.lower().split()
-    return tuple(row for row in rows if all(word in row.text for word in words))
+    return tuple(row for row in rows if all(word in row.search_text for word in words))

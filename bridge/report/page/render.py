@@ -13,34 +13,40 @@ from urllib.parse import quote
 from jinja2 import Environment, FunctionLoader, StrictUndefined, Template
 from markupsafe import Markup, escape
 
-from bridge.model.text.engine_phrases import in_plain_words
+from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
-from bridge.report.http.answers import Answer, Known
+from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
 from bridge.report.page.states import needs_lookup, plain_reason, plain_state
-from bridge.report.page.times import ago, exact, short, span, until
-from bridge.report.page.view import PageView, service_look
-from bridge.report.status.table import cause_of_step, other_limits
+from bridge.report.page.times import (
+    ago,
+    exact_time,
+    relative_time,
+    short_duration,
+    two_unit_duration,
+)
+from bridge.report.page.view import PageView, service_symbol
+from bridge.report.status.table import lease_step_reason, other_limits
 
-EVERY = 5
+REFRESH_SECONDS = 5
 """Seconds after which the page refreshes itself."""
 
 
-def status_page(bridge_state: Known) -> Answer:
+def status_page(bridge_state: BridgeState) -> HttpResponse:
     """Return the page for a bridge's state, filtered by the request's query."""
-    text = render(page_of(bridge_state, read_query(bridge_state.query)))
+    text = render_page(page_of(bridge_state, read_query(bridge_state.query)))
     page_headers = tuple(headers().items())
-    return Answer(200, "text/html; charset=utf-8", text.encode(), page_headers)
+    return HttpResponse(200, "text/html; charset=utf-8", text.encode(), page_headers)
 
 
-def render(view: PageView) -> str:
+def render_page(view: PageView) -> str:
     """Return the document. Every text of the view is escaped."""
     return _template().render(
         page=view,
         style=Markup(_resource("page.css")),  # noqa: S704 - our own file
         script=Markup(_resource("page.js")),  # noqa: S704 - our own file
-        every=EVERY,
+        every=REFRESH_SECONDS,
     )
 
 
@@ -92,22 +98,22 @@ def _template() -> Template:
     )
     environment.filters |= {
         "ago": ago,
-        "cause_of_step": cause_of_step,
+        "cause_of_step": lease_step_reason,
         "code": _mark_code,
         "data_url": _for_data_url,
-        "exact": exact,
+        "exact": exact_time,
         "iso": timestamp,
         "needs_lookup": needs_lookup,
         "other_limits": other_limits,
-        "plain": in_plain_words,
+        "plain": translate_engine_phrases,
         "plain_reason": plain_reason,
         "plain_state": plain_state,
-        "service_look": service_look,
-        "short": short,
+        "service_look": service_symbol,
+        "short": short_duration,
         "short_name": short_name,
-        "span": span,
+        "span": two_unit_duration,
         "thousands": "{:,}".format,
-        "until": until,
+        "until": relative_time,
     }
     return environment.get_template("page.html.j2")
 
@@ -119,3 +125,7 @@ def _for_data_url(markup: str) -> str:
 def _mark_code(text: str) -> Markup:
     """Escape a text, and mark the parts between backticks as code."""
     return Markup(re.sub(r"`([^`]+)`", r"<code>\1</code>", str(escape(text))))  # noqa: S704
+
+
+# Former names, which are released.
+render = render_page

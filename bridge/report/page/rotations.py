@@ -11,16 +11,16 @@ from math import inf, log1p
 
 from bridge.model.stored.history import Span, VersionHistory, without_adoption_marks
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import known_moment, moment
+from bridge.model.text.times import parse_seconds, parse_seconds_or_none
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.overlap import Step, windows
+from bridge.model.versions.overlap import LiveVersions, overlaps
 from bridge.model.versions.source import Identity, Source
 from bridge.model.versions.version_name import short_name
-from bridge.report.page.times import ago, span
-from bridge.report.page.view import Band, Lane, Rotation, Segment, Tick, Timeline
+from bridge.report.page.times import ago, two_unit_duration
+from bridge.report.page.view import Lane, OverlapBand, Rotation, Segment, Tick, Timeline
 
-MOST = 6
+MAX_ROTATIONS_SHOWN = 6
 """Maximum number of rotations shown for one secret."""
 
 
@@ -35,15 +35,15 @@ def rotations_of(
         in_use: Ids of the Docker secrets that tasks have.
     """
     versions = without_adoption_marks(versions)
-    steps = _steps(versions[: MOST + 1][::-1], in_use)
-    overlap = {window.rotation: Span(window.begin, window.end) for window in windows(steps)}
+    steps = _steps(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
+    overlap = {window.rotation: Span(window.begin, window.end) for window in overlaps(steps)}
     return tuple(
         _rotation(version, overlap.get(version.id), _written_by(version.identity, paths))
-        for version in versions[:MOST]
+        for version in versions[:MAX_ROTATIONS_SHOWN]
     )
 
 
-def _steps(versions: Sequence[SecretVersion], in_use: Collection[str]) -> Iterator[Step]:
+def _steps(versions: Sequence[SecretVersion], in_use: Collection[str]) -> Iterator[LiveVersions]:
     """Yield a step whenever a version goes into or out of use, oldest first.
 
     Version numbers may repeat, so versions are identified by their index.
@@ -60,7 +60,7 @@ def _steps(versions: Sequence[SecretVersion], in_use: Collection[str]) -> Iterat
         live = frozenset(
             index for index, (since, until) in lifetimes.items() if since <= at < until
         )
-        yield Step(at, live, versions[max(live, default=0)].id, starts.get(at))
+        yield LiveVersions(at, live, versions[max(live, default=0)].id, starts.get(at))
 
 
 def _rotation(version: SecretVersion, overlap: Span | None, writer: str) -> Rotation:
@@ -69,11 +69,11 @@ def _rotation(version: SecretVersion, overlap: Span | None, writer: str) -> Rota
         version=version.identity.version,
         id=version.rotation,
         by=writer,
-        created=moment(version.identity.created, version.created),
+        created=parse_seconds(version.identity.created, version.created),
         mirrored=version.created,
-        begun=history.started,
-        good=known_moment(version.confirmed),
-        ended=history.ended,
+        begun=history.started_at,
+        good=parse_seconds_or_none(version.confirmed),
+        ended=history.out_of_use_at,
         both=overlap,
         aside=version.quarantined,
         unchanged=version.content_dates.unchanged,
@@ -97,13 +97,13 @@ def _written_by(identity: Identity, paths: Mapping[Source, object]) -> str:
 WIDTH = 460.0
 _LEFT = 38.0
 _RIGHT = WIDTH - 10.0
-_LANE = 26.0
+_LANE_HEIGHT = 26.0
 _TOP = 6.0
-_BAR = 10.0
+_BAR_HEIGHT = 10.0
 _MIN_STEP = 1.2
 """Smallest distance between two events, in units of the logarithm."""
 
-_LETTER = 7.5
+_LETTER_WIDTH = 7.5
 _LONGEST_LABEL = 22
 """Width of a letter in a lane's label, and the most letters. The table has the whole name."""
 
@@ -125,14 +125,14 @@ def timeline_of(rotations: Sequence[Rotation], now: float) -> Timeline | None:
         {time for rotation in rotations for time in _times(rotation) if time < now} | {now}
     )
     longest = max(len(_label(rotation)) for rotation in rotations)
-    axis = _axis(times, left=max(_LEFT, _LETTER * (longest + 1)))
+    axis = _axis(times, left=max(_LEFT, _LETTER_WIDTH * (longest + 1)))
     lanes = tuple(_lane(rotation, index, axis, now) for index, rotation in enumerate(rotations))
     bands = tuple(
         _band(rotation.both, index, axis, now)
         for index, rotation in enumerate(rotations)
         if rotation.both
     )
-    bottom = _TOP + _LANE * len(lanes)
+    bottom = _TOP + _LANE_HEIGHT * len(lanes)
     creations = sorted({rotation.created for rotation in rotations if rotation.created < now})
     return Timeline(WIDTH, bottom + 18.0, lanes, bands, _ticks(creations, axis, now))
 
@@ -179,19 +179,19 @@ def _lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Lane:
         for since, until, css_class in parts
         if axis(until) > axis(since)
     )
-    y = _TOP + _LANE * index + (_LANE - _BAR) / 2
+    y = _TOP + _LANE_HEIGHT * index + (_LANE_HEIGHT - _BAR_HEIGHT) / 2
     return Lane(rotation.version, y, segments, rotation.aside, _label(rotation))
 
 
-def _band(overlap: Span, index: int, axis: Axis, now: float) -> Band:
+def _band(overlap: Span, index: int, axis: Axis, now: float) -> OverlapBand:
     """Draw an overlap across the lanes of the newer version and the older one below it."""
     left, right = axis(overlap.since), axis(overlap.until or now)
-    return Band(
+    return OverlapBand(
         x=round(left, 1),
         width=round(max(2.0, right - left), 1),
-        y=_TOP + _LANE * index + 2.0,
-        height=_LANE * 2 - 4.0,
-        text=span((overlap.until or now) - overlap.since),
+        y=_TOP + _LANE_HEIGHT * index + 2.0,
+        height=_LANE_HEIGHT * 2 - 4.0,
+        text=two_unit_duration((overlap.until or now) - overlap.since),
     )
 
 

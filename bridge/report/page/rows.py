@@ -10,37 +10,37 @@ from urllib.parse import quote
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCondition
 from bridge.model.cycle.world import World
-from bridge.model.reasons import NOBODY_AWAITED, NOT_CONFIGURED, VAULT_AWAY, State
-from bridge.model.reporting.vitals import words_of_vault
+from bridge.model.reasons import NEEDS_NOBODY, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
+from bridge.model.reporting.vitals import vault_problem_message
 from bridge.model.stored.history import VersionHistory, without_adoption_marks
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Life
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
-from bridge.report.http.answers import Known
+from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
-    Bar,
+    Attention,
     Details,
+    LifetimeBar,
     Row,
     ServiceDetails,
-    Standing,
     TaskCount,
-    service_look,
+    service_symbol,
 )
 from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
 from bridge.report.status.table import still_needed_lines
 
-_LOW = 0.2
+_LOW_LEASE_SHARE = 0.2
 """Remaining share of a lease below which it is marked as low. Renewal is due long before."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Scene:
+class RowContext:
     """The input of all rows.
 
     Attributes:
@@ -57,7 +57,7 @@ class Scene:
     ui_address: str
 
     @classmethod
-    def of(cls, bridge_state: Known) -> Scene | None:
+    def of(cls, bridge_state: BridgeState) -> RowContext | None:
         """Return the scene of the latest cycle as the leader; None if there is no such cycle."""
         world = bridge_state.seen.world if bridge_state.seen else None
         if world is None:
@@ -67,28 +67,30 @@ class Scene:
             secrets={secret.name: secret for secret in bridge_state.desired.secrets},
             world=world,
             now=bridge_state.now,
-            vault_away=bool(words_of_vault(world.vault)),
+            vault_away=bool(vault_problem_message(world.vault)),
             ui_address=bridge_state.settings.vault.ui_address,
         )
 
-    def mirrors_of(self, name: str) -> tuple[SecretVersion, ...]:
+    def versions_of(self, name: str) -> tuple[SecretVersion, ...]:
         """Return the mirrored versions of one secret, newest first."""
-        return self.world.swarm.mirrors_of(self.desired.instance, name)
+        return self.world.swarm.versions_of(self.desired.instance, name)
+
+    mirrors_of = versions_of  # released name
 
 
-def rows_of(conditions: Iterable[Condition], scene: Scene) -> list[Row]:
+def rows_of(conditions: Iterable[Condition], context: RowContext) -> list[Row]:
     """Return a row for each secret, and for each tree with a problem that no banner shows."""
-    trees = {tree.name for tree in scene.desired.trees}
+    trees = {tree.name for tree in context.desired.trees}
     return [
-        row_of(condition, scene)
+        row_of(condition, context)
         for condition in conditions
-        if not (condition.name in trees and _is_shown_in_banner(condition, scene))
+        if not (condition.name in trees and _is_shown_in_banner(condition, context))
     ]
 
 
-def row_of(condition: Condition, scene: Scene) -> Row:
+def row_of(condition: Condition, scene: RowContext) -> Row:
     """Return the row of one secret, without its details."""
-    standing = _standing(condition, scene)
+    standing = _attention_of(condition, scene)
     return Row(
         name=condition.name,
         state=condition.state,
@@ -101,10 +103,10 @@ def row_of(condition: Condition, scene: Scene) -> Row:
         created=condition.created,
         overdue=condition.overdue,
         lease=_lease_bar(condition, scene),
-        quiet=standing == Standing.CURRENT or _is_shown_in_banner(condition, scene),
+        quiet=standing == Attention.CURRENT or _is_shown_in_banner(condition, scene),
         moved=_rollout_progress(condition, scene) if condition.state == State.ROLLING else None,
         services=_worst_first(condition.services),
-        setback=_setback(condition, scene),
+        setback=_quarantine_note(condition, scene),
         running_name=condition.running_name,
         vault_name=_vault_name(condition),
     )
@@ -115,11 +117,11 @@ def _vault_name(condition: Condition) -> VersionName | None:
     return next((name for name in newest if name.number == condition.vault_version), None)
 
 
-def _setback(condition: Condition, scene: Scene) -> str:
+def _quarantine_note(condition: Condition, context: RowContext) -> str:
     """Describe a quarantined newest version. It counts as rolled back only once no task has it."""
     if condition.state == State.SYNCED:
         return ""
-    newest = next(iter(without_adoption_marks(scene.mirrors_of(condition.name))), None)
+    newest = next(iter(without_adoption_marks(context.versions_of(condition.name))), None)
     if newest is None or not newest.quarantined:
         return ""
     number = newest.identity.version
@@ -128,14 +130,14 @@ def _setback(condition: Condition, scene: Scene) -> str:
     history = VersionHistory(newest)
     failed = any(attempt.failed for attempt in history.attempts.values())
     text = f"{newest.name.short} {'failed' if failed else 'set aside'}"
-    if newest.id in scene.world.swarm.live_ids:
+    if newest.id in context.world.swarm.live_ids:
         return f"{text}, still in use"
     return f"{text}, rolled back" if history.reached_a_service else text
 
 
-def details_of(condition: Condition, scene: Scene) -> Details:
+def details_of(condition: Condition, scene: RowContext) -> Details:
     """Return the details of one secret, which are shown when its row is opened."""
-    name, versions = condition.name, scene.mirrors_of(condition.name)
+    name, versions = condition.name, scene.versions_of(condition.name)
     rotations = rotations_of(versions, scene.world.vault.paths, scene.world.swarm.live_ids)
     secret = scene.secrets.get(name)
     source = secret.source if secret else versions[0].identity.source if versions else None
@@ -151,29 +153,29 @@ def details_of(condition: Condition, scene: Scene) -> Details:
         leases=condition.leases,
         marks=marks_of(name, versions, scene.world.swarm),
         source=str(source) if source else "",
-        link=link_to(scene.ui_address, source) if source else "",
+        link=vault_ui_url(scene.ui_address, source) if source else "",
         aliases=alias_lines(name, scene.world.swarm, scene.desired.instance),
         still_needed=next(still_needed_lines([condition]), None),
     )
 
 
-def _standing(condition: Condition, scene: Scene) -> Standing:
+def _attention_of(condition: Condition, context: RowContext) -> Attention:
     if condition.failing_services:
-        return Standing.NEEDS
+        return Attention.NEEDS
     if condition.state == State.ROLLING:
-        return Standing.MOVES
+        return Attention.MOVES
     if condition.state == State.SYNCED:
-        return Standing.NEEDS if condition.overdue else Standing.CURRENT
-    waits = condition.reason in NOBODY_AWAITED or _is_shown_in_banner(condition, scene)
-    return Standing.WAITS if waits and condition.state == State.HELD else Standing.NEEDS
+        return Attention.NEEDS if condition.overdue else Attention.CURRENT
+    waits = condition.reason in NEEDS_NOBODY or _is_shown_in_banner(condition, context)
+    return Attention.WAITS if waits and condition.state == State.HELD else Attention.NEEDS
 
 
-def _is_shown_in_banner(condition: Condition, scene: Scene) -> bool:
+def _is_shown_in_banner(condition: Condition, context: RowContext) -> bool:
     """Return whether a banner already shows this condition's reason for all secrets."""
-    return scene.vault_away and condition.reason in VAULT_AWAY
+    return context.vault_away and condition.reason in VAULT_UNAVAILABLE
 
 
-def _is_current(condition: Condition, scene: Scene) -> bool | None:
+def _is_current(condition: Condition, context: RowContext) -> bool | None:
     """Return whether every service is on Vault's current version; None if that is not known.
 
     A service that gets its first version refers to it before its tasks have it.
@@ -190,17 +192,17 @@ def _is_current(condition: Condition, scene: Scene) -> bool | None:
     if condition.state == State.SYNCED:
         return True
     is_first_rollout = running is None and condition.state == State.ROLLING
-    return not (is_first_rollout or _has_task_without_secret(condition, scene))
+    return not (is_first_rollout or _has_task_without_secret(condition, context))
 
 
-def _has_task_without_secret(condition: Condition, scene: Scene) -> bool:
+def _has_task_without_secret(condition: Condition, context: RowContext) -> bool:
     """Return whether a live task of the secret's services has no version of it."""
-    services = (scene.world.swarm.service_by_name.get(s.name) for s in condition.services)
+    services = (context.world.swarm.service_by_name.get(s.name) for s in condition.services)
     counts = (
         count
         for service in services
         if service
-        for count in _task_counts(condition.name, service, scene)
+        for count in _task_counts(condition.name, service, context)
     )
     return any(count.version is None for count in counts)
 
@@ -209,30 +211,30 @@ def _has_task_without_secret(condition: Condition, scene: Scene) -> bool:
 
 
 def _worst_first(services: Iterable[ServiceCondition]) -> tuple[ServiceCondition, ...]:
-    return tuple(sorted(services, key=lambda service: service_look(service).rank))
+    return tuple(sorted(services, key=lambda service: service_symbol(service).rank))
 
 
 def _service_details(
-    secret: Condition, condition: ServiceCondition, scene: Scene
+    secret: Condition, condition: ServiceCondition, context: RowContext
 ) -> ServiceDetails:
-    service = scene.world.swarm.service_by_name.get(condition.name)
+    service = context.world.swarm.service_by_name.get(condition.name)
     is_healthy = condition.state in {State.SYNCED, State.ROLLING}
     advice = next_step(secret, service=condition.name, cause=secret.cause or condition.reason)
     return ServiceDetails(
         condition=condition,
-        tasks=_task_counts(secret.name, service, scene) if service else (),
+        tasks=_task_counts(secret.name, service, context) if service else (),
         wanted=service.desired_tasks if service else None,
         remedy="" if is_healthy else advice,
     )
 
 
-def _task_counts(name: str, service: Service, scene: Scene) -> tuple[TaskCount, ...]:
+def _task_counts(name: str, service: Service, context: RowContext) -> tuple[TaskCount, ...]:
     """Return the live tasks of a service by their version, newest first."""
-    names = {version.id: version.name for version in scene.mirrors_of(name)}
+    names = {version.id: version.name for version in context.versions_of(name)}
     running: Counter[VersionName | None] = Counter()
     others: Counter[VersionName | None] = Counter()
-    for task in scene.world.swarm.tasks_by_service.get(service.id, ()):
-        if task.live and not task.ghost:
+    for task in context.world.swarm.tasks_by_service.get(service.id, ()):
+        if task.live and not task.is_stranded_on_lost_node:
             task_versions = (names[id_] for id_ in task.secret_ids if id_ in names)
             (running if task.running else others)[next(task_versions, None)] += 1
     return tuple(
@@ -242,13 +244,13 @@ def _task_counts(name: str, service: Service, scene: Scene) -> tuple[TaskCount, 
     )
 
 
-def _rollout_progress(condition: Condition, scene: Scene) -> tuple[int, int] | None:
+def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, int] | None:
     """Return how many tasks run on the newest version, and how many are desired."""
     newest = max(condition.versions, default=None)
-    candidates = (scene.world.swarm.service_by_name.get(s.name) for s in condition.services)
+    candidates = (context.world.swarm.service_by_name.get(s.name) for s in condition.services)
     services = [service for service in candidates if service]
     wanted = sum(service.desired_tasks for service in services)
-    counts = (count for s in services for count in _task_counts(condition.name, s, scene))
+    counts = (count for s in services for count in _task_counts(condition.name, s, context))
     updated = sum(count.running for count in counts if count.version == newest)
     return (min(updated, wanted), wanted) if wanted and newest is not None else None
 
@@ -256,7 +258,7 @@ def _rollout_progress(condition: Condition, scene: Scene) -> tuple[int, int] | N
 # --- credentials ----------------------------------------------------------------------------------
 
 
-def _lease_bar(condition: Condition, scene: Scene) -> Bar | None:
+def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
     """Return the remaining lifetime of the running version's credential, if nobody renews it.
 
     For a lease, the full bar is the duration that the last renewal granted. For the password of a
@@ -265,25 +267,27 @@ def _lease_bar(condition: Condition, scene: Scene) -> Bar | None:
     lease = condition.running_lease
     if lease is None or lease.lease_ends is None:
         return None
-    versions = scene.mirrors_of(condition.name)
+    versions = context.versions_of(condition.name)
     version = next((v for v in versions if v.identity.version == lease.version), None)
-    duration = _full_duration(lease, version, scene) if version else 0.0
-    left = max(0.0, min(1.0, (lease.lease_ends - scene.now) / duration)) if duration > 0 else None
+    duration = _full_duration(lease, version, context) if version else 0.0
+    left = max(0.0, min(1.0, (lease.lease_ends - context.now) / duration)) if duration > 0 else None
     # Only leases are renewed; other credentials run down by design.
-    low = lease.ending == Ending.LEASE and left is not None and left < _LOW
-    return Bar(lease.lease_ends, left, low, static=lease.static, noun=lease.ending)
+    low = (
+        lease.invalidated_by == InvalidatedBy.LEASE and left is not None and left < _LOW_LEASE_SHARE
+    )
+    return LifetimeBar(lease.lease_ends, left, low, static=lease.static, noun=lease.invalidated_by)
 
 
-def _full_duration(lease: LeaseCondition, version: SecretVersion, scene: Scene) -> float:
+def _full_duration(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
     """Return the credential's full duration in seconds; 0 if unknown."""
     if lease.static:
-        created = moment(version.identity.created)
+        created = parse_seconds(version.identity.created)
         return (lease.lease_ends or 0.0) - created if created else 0.0
-    view = scene.world.vault.generations.get(version.id)
+    view = context.world.vault.generations.get(version.id)
     return view.lease.granted if view and isinstance(view.lease, Life) else 0.0
 
 
-def link_to(address: str, source: Source) -> str:
+def vault_ui_url(address: str, source: Source) -> str:
     """Return the URL of a path or role in Vault's UI; empty without an address or such a page.
 
     The addresses are those of OpenBao and of Vault before 1.15; newer versions redirect them.
@@ -299,3 +303,8 @@ def link_to(address: str, source: Source) -> str:
     parameters += [f"namespace={quote(source.namespace, safe='')}"] if source.namespace else []
     tail = "?" + "&".join(parameters) if parameters else ""
     return f"{address.rstrip('/')}/ui/vault/secrets/{mount}/{path}{tail}"
+
+
+# Former names, which are released.
+Scene = RowContext
+link_to = vault_ui_url

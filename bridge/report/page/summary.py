@@ -8,69 +8,82 @@ from dataclasses import dataclass
 
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.reporting.outage import Outage
-from bridge.model.reporting.vitals import ailment_of, is_first_look, vault_outage, words_of_vault
-from bridge.report.http.answers import Known
+from bridge.model.reporting.vitals import (
+    health_problem,
+    is_first_read_pending,
+    vault_outage,
+    vault_problem_message,
+)
+from bridge.report.http.answers import BridgeState
 from bridge.report.outage import describe_outage
-from bridge.report.page.times import ago, count, exact, span, until
-from bridge.report.page.view import Banner, Fact, Row, Standing, Tone
+from bridge.report.page.times import (
+    ago,
+    count_with_noun,
+    exact_time,
+    relative_time,
+    two_unit_duration,
+)
+from bridge.report.page.view import Attention, Banner, Fact, Row, Severity
 from bridge.report.remedies import remedy
-from bridge.report.status.origin import CREDENTIAL_SOON
-from bridge.report.status.table import first_end
+from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
+from bridge.report.status.table import first_expiry_sentence
 
 
 @dataclass(frozen=True, slots=True)
 class Headline:
     """The one-line summary, which says whether anything needs attention."""
 
-    tone: Tone
+    tone: Severity
     text: str
     detail: str = ""
 
 
-def headline(bridge_state: Known, rows: Sequence[Row]) -> Headline:
+def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
     """Return the headline, which the most urgent problem determines."""
-    if ailment := ailment_of(bridge_state.vitals, bridge_state.age):
-        cause = ailment.cause
+    if problem := health_problem(bridge_state.vitals, bridge_state.age):
+        cause = problem.cause
         text = f"{cause[:1].upper()}{cause[1:]}. Restart it. Services keep what they have."
-        return Headline(Tone.BAD, f"This bridge is {ailment.state}.", text)
+        return Headline(Severity.BAD, f"This bridge is {problem.state}.", text)
     if outage := bridge_state.vitals.outage:
         text = "The swarm cannot be used. No credential can be replaced."
-        return Headline(Tone.BAD, text, describe_outage(outage))
+        return Headline(Severity.BAD, text, describe_outage(outage))
     if bridge_state.vitals.leader:
         text = f"This bridge stands by; the one on {bridge_state.vitals.leader} leads."
-        return Headline(Tone.WAITS, text, "What it sees and does is on its own page.")
+        return Headline(Severity.WAITS, text, "What it sees and does is on its own page.")
     if bridge_state.seen is None and bridge_state.vitals.trouble:
-        return Headline(Tone.BAD, "The swarm cannot be seen yet.", "Services keep what they have.")
+        return Headline(
+            Severity.BAD, "The swarm cannot be seen yet.", "Services keep what they have."
+        )
     if bridge_state.seen is None:
-        return Headline(Tone.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
+        return Headline(Severity.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
     world = bridge_state.seen.world
-    if not rows and world is not None and words_of_vault(world.vault):
+    if not rows and world is not None and vault_problem_message(world.vault):
         return _vault_headline(world, "")
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
-        return Headline(Tone.WAITS, "No secret is configured.", text)
+        return Headline(Severity.WAITS, "No secret is configured.", text)
     if bridge_state.vitals.trouble:
         last = _secrets_headline(bridge_state.seen, rows)
         age = ago(bridge_state.now - bridge_state.seen.at)
         detail = "" if last.detail in ("", _ALL_WELL) else f" {last.detail}"
-        return Headline(Tone.BAD, f"Not known now. {last.text}", f"That was {age}.{detail}")
+        return Headline(Severity.BAD, f"Not known now. {last.text}", f"That was {age}.{detail}")
     return _secrets_headline(bridge_state.seen, rows)
 
 
 def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
     """Count each secret once, by its section, so that the figures are those of the filters."""
     counts = Counter(row.standing for row in rows)
-    if leader_report.world is not None and words_of_vault(leader_report.world.vault):
+    if leader_report.world is not None and vault_problem_message(leader_report.world.vault):
         return _vault_headline(leader_report.world, _counts_sentence(counts))
 
-    tone = next((_TONES[standing] for standing in _TONES if counts[standing]), Tone.GOOD)
-    current = counts.pop(Standing.CURRENT, 0)
+    tone = next((_TONES[standing] for standing in _TONES if counts[standing]), Severity.GOOD)
+    current = counts.pop(Attention.CURRENT, 0)
     if len(rows) == 1:
         singular, _ = _VERBS[rows[0].standing]
         return Headline(tone, f"The secret {singular}.", _ALL_WELL if current else "")
-    total = count(len(rows), "secret")
+    total = count_with_noun(len(rows), "secret")
     if current == len(rows):
         return Headline(tone, f"All {total} are current.", _ALL_WELL)
     verb = "is" if current == 1 else "are"
@@ -78,23 +91,27 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
 
 
 def _vault_headline(world: World, detail: str) -> Headline:
-    if is_first_look(world.vault):
-        return Headline(Tone.MOVES, "The first look at Vault is under way.", detail)
+    if is_first_read_pending(world.vault):
+        return Headline(Severity.MOVES, "The first look at Vault is under way.", detail)
     text = "Vault cannot be used. Services keep the credentials they have."
-    return Headline(Tone.BAD, text, detail)
+    return Headline(Severity.BAD, text, detail)
 
 
 _ALL_WELL = "Nothing needs attention."
 _VERBS = {
-    Standing.NEEDS: ("needs attention", "need attention"),
-    Standing.MOVES: ("is rolling", "are rolling"),
-    Standing.WAITS: ("is waiting", "are waiting"),
-    Standing.CURRENT: ("is current", "are current"),
+    Attention.NEEDS: ("needs attention", "need attention"),
+    Attention.MOVES: ("is rolling", "are rolling"),
+    Attention.WAITS: ("is waiting", "are waiting"),
+    Attention.CURRENT: ("is current", "are current"),
 }
-_TONES = {Standing.NEEDS: Tone.BAD, Standing.MOVES: Tone.MOVES, Standing.WAITS: Tone.WAITS}
+_TONES = {
+    Attention.NEEDS: Severity.BAD,
+    Attention.MOVES: Severity.MOVES,
+    Attention.WAITS: Severity.WAITS,
+}
 
 
-def _counts_sentence(counts: Counter[Standing]) -> str:
+def _counts_sentence(counts: Counter[Attention]) -> str:
     parts = []
     for standing, (singular, plural) in _VERBS.items():
         if number := counts[standing]:
@@ -102,24 +119,24 @@ def _counts_sentence(counts: Counter[Standing]) -> str:
     return f"{', '.join(parts)}."
 
 
-def banners(bridge_state: Known) -> Iterator[Banner]:
+def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     """Yield a banner, with its remedy, for each problem that concerns all secrets."""
     leader_report = bridge_state.seen
     if bridge_state.vitals.trouble:
         age_note = (
-            f" What is shown is {span(bridge_state.now - leader_report.at)} old."
+            f" What is shown is {two_unit_duration(bridge_state.now - leader_report.at)} old."
             if leader_report
             else ""
         )
         message = bridge_state.vitals.trouble
         message = f"{message[:1].upper()}{message[1:]}"
         text = f"{message}.{age_note} It is tried again; services keep what they have."
-        yield Banner(Tone.BAD, "The last cycle failed", text)
+        yield Banner(Severity.BAD, "The last cycle failed", text)
     if bridge_state.vitals.outage:
         yield from _deadline_banners(bridge_state.vitals.outage, bridge_state.now)
     if bridge_state.refused:
         text = f"The former one stays in force. {'; '.join(bridge_state.refused)}"
-        yield Banner(Tone.BAD, "The new configuration is invalid", text)
+        yield Banner(Severity.BAD, "The new configuration is invalid", text)
     if (
         leader_report is not None
         and leader_report.world is not None
@@ -128,7 +145,7 @@ def banners(bridge_state: Known) -> Iterator[Banner]:
         yield from _cycle_banners(
             leader_report.world,
             leader_report.plan,
-            first_end(leader_report.plan.conditions, bridge_state.now),
+            first_expiry_sentence(leader_report.plan.conditions, bridge_state.now),
         )
         yield from _credential_banners(leader_report.credential_ends, bridge_state.now)
 
@@ -140,9 +157,9 @@ def _deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
     """Yield the earliest deadlines for the swarm's return."""
     earliest = sorted((at, name) for name, at in outage.deadlines.items())[:_MOST_DEADLINES]
     for at, name in earliest:
-        when = f"ends {until(at - now)}" if at > now else f"ended {ago(now - at)}"
-        text = f"Its services are locked out from {exact(at)}, unless another bridge leads."
-        yield Banner(Tone.BAD, f"The credential of {name} {when}", text)
+        when = f"ends {relative_time(at - now)}" if at > now else f"ended {ago(now - at)}"
+        text = f"Its services are locked out from {exact_time(at)}, unless another bridge leads."
+        yield Banner(Severity.BAD, f"The credential of {name} {when}", text)
 
 
 def _cycle_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:
@@ -151,29 +168,29 @@ def _cycle_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Bann
         reason = Reason.LOGIN_REFUSED if refused else Reason.VAULT_UNREACHABLE
         title = "Vault refuses the login" if refused else "Vault gives no usable answer"
         text = f"{outage.message}. {first_expiry}" if first_expiry else outage.message
-        yield Banner(Tone.BAD, title, text, remedy(reason, "", kind=""))
+        yield Banner(Severity.BAD, title, text, remedy(reason, "", kind=""))
     if pause := world.swarm.pauses.get(""):
         text = f"All rolls are {pause.text}"
-        yield Banner(Tone.WAITS, "Paused by an operator", text, "`vault-bridge resume`")
+        yield Banner(Severity.WAITS, "Paused by an operator", text, "`vault-bridge resume`")
     for hold in plan.holds:
         if not hold.secret and hold.reason not in _HAS_OWN_BANNER:
-            tone = Tone.WAITS if hold.waits else Tone.BAD
+            tone = Severity.WAITS if hold.waits else Severity.BAD
             advice = remedy(hold.reason, "NAME", hold.service, kind="")
             yield Banner(tone, hold.reason, hold.message, advice)
 
 
-_HAS_OWN_BANNER = VAULT_AWAY | {Reason.PAUSED}
+_HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 
 def _credential_banners(expires: float | None, now: float) -> Iterator[Banner]:
     """Yield a warning if the bridge's own Vault credential, which nothing renews, expires soon."""
-    if expires is not None and expires - now < CREDENTIAL_SOON:
-        title = f"The bridge's own credential expires {until(expires - now)}"
-        text = f"Its secret id or token for Vault expires at {exact(expires)}."
-        yield Banner(Tone.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
+    if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
+        title = f"The bridge's own credential expires {relative_time(expires - now)}"
+        text = f"Its secret id or token for Vault expires at {exact_time(expires)}."
+        yield Banner(Severity.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 
-def facts(bridge_state: Known) -> Iterator[Fact]:
+def bridge_facts(bridge_state: BridgeState) -> Iterator[Fact]:
     """Yield the facts about the bridge and its servers, each with its time."""
     vitals, leader_report = bridge_state.vitals, bridge_state.seen
     holder = bridge_state.report.holder if bridge_state.report else None
@@ -187,14 +204,19 @@ def facts(bridge_state: Known) -> Iterator[Fact]:
     if leader_report is None or leader_report.world is None:
         return
     view = leader_report.world.vault
-    if is_first_look(view):
+    if is_first_read_pending(view):
         yield Fact("Vault", "is asked for the first time")
     else:
-        vault = "cannot be used, asked" if words_of_vault(view) else "answers"
+        vault = "cannot be used, asked" if vault_problem_message(view) else "answers"
         yield Fact("Vault", vault, view.as_of)
     yield Fact("Swarm", "seen", leader_report.world.swarm.as_of)
 
 
-def causes(rows: Iterable[Row]) -> dict[str, int]:
+def reason_counts(rows: Iterable[Row]) -> dict[str, int]:
     """Return how many rows have each reason, the most frequent first."""
     return dict(Counter(row.reason for row in rows).most_common())
+
+
+# Former names, which are released.
+facts = bridge_facts
+causes = reason_counts

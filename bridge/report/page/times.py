@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from bridge.model.text.times import largest_unit
+from bridge.model.text.times import rounded_duration_text
 
 _UNITS = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 
 
-def span(seconds: float) -> str:
+def two_unit_duration(seconds: float) -> str:
     """Return a duration in its two largest units: ``3m 20s``, ``12d 4h``, ``45s``."""
     left = max(0, round(seconds))
     parts: list[str] = []
@@ -22,26 +22,34 @@ def span(seconds: float) -> str:
     return " ".join(parts[:2])
 
 
-def short(seconds: float) -> str:
+def short_duration(seconds: float) -> str:
     """Return a duration in its largest unit: ``3m``, ``12d``."""
-    return largest_unit(round(seconds))
+    return rounded_duration_text(round(seconds))
 
 
 def ago(seconds: float) -> str:
     """Return a past time relative to now: ``3m ago``, ``just now``."""
-    return f"{short(seconds)} ago" if seconds >= 1 else "just now"
+    return f"{short_duration(seconds)} ago" if seconds >= 1 else "just now"
 
 
-def until(seconds: float) -> str:
+def relative_time(seconds: float) -> str:
     """Return a time relative to now: ``in 3m 20s``, or ``3m ago`` if ``seconds`` is negative."""
-    return f"in {span(seconds)}" if seconds > 0 else ago(-seconds)
+    return f"in {two_unit_duration(seconds)}" if seconds > 0 else ago(-seconds)
 
 
-def exact(at: float) -> str:
+def exact_time(at: float) -> str:
     """Return a time for people, in UTC."""
     return datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
-def count(number: int, noun: str) -> str:
+def count_with_noun(number: int, noun: str) -> str:
     """Return a number with its noun: ``1 task``, ``1,000 secrets``."""
     return f"{number:,} {noun}" + ("" if number == 1 else "s")
+
+
+# Former names, which are released.
+span = two_unit_duration
+short = short_duration
+until = relative_time
+exact = exact_time
+count = count_with_noun

@@ -17,7 +17,7 @@ from bridge.report.status.aliases import AliasLine
 from bridge.report.status.marks import Mark
 
 
-class Standing(StrEnum):
+class Attention(StrEnum):
     """The sections of the page, by how much attention their secrets need; the most urgent first."""
 
     NEEDS = "needs"
@@ -26,7 +26,7 @@ class Standing(StrEnum):
     CURRENT = "current"
 
 
-class Tone(StrEnum):
+class Severity(StrEnum):
     """A severity. Each has its own shape as well as its colour."""
 
     GOOD = "good"
@@ -35,7 +35,7 @@ class Tone(StrEnum):
     BAD = "bad"
 
 
-class Look(StrEnum):
+class StatusSymbol(StrEnum):
     """The symbol of a secret or a service; the worst first."""
 
     DEGRADED = "degraded"
@@ -50,21 +50,21 @@ class Look(StrEnum):
         return _RANKS[self]
 
 
-_RANKS = {look: rank for rank, look in enumerate(Look)}
+_RANKS = {symbol: rank for rank, symbol in enumerate(StatusSymbol)}
 
 
-def service_look(service: ServiceCondition) -> Look:
+def service_symbol(service: ServiceCondition) -> StatusSymbol:
     """Return the symbol of a service. An unhealthy one gets no tick, whatever its version."""
     # The released class `Dot` has no reason and no failure.
     if getattr(service, "reason", None) == Reason.SERVICE_UNHEALTHY:
-        return Look.DEGRADED
+        return StatusSymbol.DEGRADED
     if getattr(service, "failure", None):
-        return Look.DEGRADED
-    return Look(service.state.lower())
+        return StatusSymbol.DEGRADED
+    return StatusSymbol(service.state.lower())
 
 
 @dataclass(frozen=True, slots=True)
-class Bar:
+class LifetimeBar:
     """The remaining lifetime of a credential, if nobody renews it.
 
     Attributes:
@@ -172,7 +172,7 @@ class Lane:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Band:
+class OverlapBand:
     """The timeline's box for a period in which two versions were both valid, or both in use."""
 
     x: float
@@ -198,7 +198,7 @@ class Timeline:
     width: float
     height: float
     lanes: tuple[Lane, ...]
-    bands: tuple[Band, ...]
+    bands: tuple[OverlapBand, ...]
     ticks: tuple[Tick, ...]
 
 
@@ -248,7 +248,7 @@ class Row:
 
     name: str
     state: State
-    standing: Standing
+    standing: Attention
     reason: str
     message: str
     is_current: bool | None
@@ -256,7 +256,7 @@ class Row:
     running_version: int | None
     created: float | None
     overdue: bool
-    lease: Bar | None
+    lease: LifetimeBar | None
     quiet: bool
     moved: tuple[int, int] | None
     services: tuple[ServiceCondition, ...]
@@ -266,21 +266,23 @@ class Row:
     vault_name: VersionName | None = None
 
     @property
-    def look(self) -> Look:
+    def symbol(self) -> StatusSymbol:
         """The symbol. A secret that is synced but overdue gets no tick."""
         if self.overdue and self.state == State.SYNCED:
-            return Look.OVERDUE
-        return Look(self.state.lower())
+            return StatusSymbol.OVERDUE
+        return StatusSymbol(self.state.lower())
 
     @property
-    def text(self) -> str:
+    def search_text(self) -> str:
         """The text that a search is matched against."""
         names = (self.name, *(service.name for service in self.services), self.reason)
         return " ".join(names).lower()
 
+    text = search_text  # released name
+
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class ReasonCount:
     """A reason that several secrets of a section have."""
 
     reason: str
@@ -295,18 +297,18 @@ class Section:
         count: Number of secrets with this standing, including those that the query hides.
     """
 
-    standing: Standing
+    standing: Attention
     title: str
     count: int
     rows: tuple[Row, ...]
-    causes: tuple[Cause, ...]
+    causes: tuple[ReasonCount, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Banner:
     """A notice that concerns the whole bridge."""
 
-    tone: Tone
+    tone: Severity
     title: str
     text: str
     remedy: str = ""
@@ -332,7 +334,7 @@ class Query:
     """
 
     text: str = ""
-    standing: Standing | None = None
+    standing: Attention | None = None
     open: frozenset[str] = frozenset()
 
 
@@ -351,7 +353,7 @@ class PageView:
     instance: str
     version: str
     now: float
-    tone: Tone
+    tone: Severity
     headline: str
     detail: str
     banners: tuple[Banner, ...]
@@ -409,3 +411,11 @@ class Dot:
 
     name: str
     state: State
+
+
+# Former names, which are released.
+Standing = Attention
+Tone = Severity
+Bar = LifetimeBar
+Band = OverlapBand
+Cause = ReasonCount

@@ -3,29 +3,30 @@
 from bridge.report.policy.rules import (
     LOOKUP_SELF,
     RENEW_SELF,
-    commands,
+    all_bridge_rules,
     creds_rules,
     custody_hcl,
-    custody_name,
+    custody_policy_name,
     lease_rules,
     login_command,
     login_role,
     needed_lease_rules,
-    own_rules,
+    own_token_rules,
     pipeline_hcl,
-    pipeline_name,
+    pipeline_policy_name,
     policy_hcl,
-    rules_for,
-    rules_of,
+    setup_commands,
+    setup_writes,
     signing_rules,
+    source_rules,
     token_role_command,
     token_role_rule,
-    writes,
 )
 
 __all__ = [
     "LOOKUP_SELF",
     "RENEW_SELF",
+    "all_bridge_rules",
     "commands",
     "creds_rules",
     "custody_hcl",
@@ -45,3 +46,13 @@ __all__ = [
     "token_role_rule",
     "writes",
 ]
+
+
+# Former names, which are released.
+commands = setup_commands
+custody_name = custody_policy_name
+own_rules = own_token_rules
+pipeline_name = pipeline_policy_name
+rules_for = source_rules
+rules_of = all_bridge_rules
+writes = setup_writes

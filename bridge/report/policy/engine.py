@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bridge.model.swarm.engine_rights import RIGHTS, Right
+from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
 
-LISTEN = "/run/engine/engine.sock"
+PROXY_SOCKET = "/run/engine/engine.sock"
 """Socket of the stack's proxy, in a volume that only the proxy and the bridge mount."""
 
-ENGINE = "/var/run/docker.sock"
+ENGINE_SOCKET = "/var/run/docker.sock"
 
 _UNREACHABLE = "the socket proxy got no answer from the engine"
 _REFUSED = '{"message":"the socket proxy does not allow %[method] %[path,json]"}'
@@ -47,7 +47,7 @@ frontend bridge
 {quiet}
 """
 
-QUIET = "    http-request set-log-level silent if METH_GET"
+SILENCE_READS_RULE = "    http-request set-log-level silent if METH_GET"
 
 _TAIL = """\
     http-request set-log-level warning
@@ -58,7 +58,7 @@ backend engine
 """
 
 
-def haproxy(listen: str = LISTEN, engine: str = ENGINE) -> str:
+def haproxy_config(listen: str = PROXY_SOCKET, engine: str = ENGINE_SOCKET) -> str:
     """Return a complete configuration of HAProxy.
 
     Args:
@@ -67,19 +67,21 @@ def haproxy(listen: str = LISTEN, engine: str = ENGINE) -> str:
     """
     rules = "\n".join(line for right in RIGHTS for line in _rule(right))
     head = (
-        _HEAD.replace("{listen}", listen).replace("{away}", _UNREACHABLE).replace("{quiet}", QUIET)
+        _HEAD.replace("{listen}", listen)
+        .replace("{away}", _UNREACHABLE)
+        .replace("{quiet}", SILENCE_READS_RULE)
     )
     return f"{head}{rules}\n{_TAIL.replace('{refused}', _REFUSED).replace('{engine}', engine)}"
 
 
-def _rule(right: Right) -> Iterator[str]:
+def _rule(right: EngineRight) -> Iterator[str]:
     rule = f"http-request allow if {{ method {right.method} }} {{ pathq -m reg '{right.pattern}' }}"
     off = "optional, uncomment to " if right.optional else ""
     yield f"    # {right}: {off}{right.why}"
     yield f"    {'# ' if right.optional else ''}{rule}"
 
 
-def table() -> Iterator[str]:
+def engine_calls_table() -> Iterator[str]:
     """Yield the lines of a Markdown table of the permitted calls."""
     yield "| call | query | needed to |"
     yield "| --- | --- | --- |"
@@ -101,3 +103,8 @@ def rights_json() -> list[dict[str, Any]]:
         }
         for right in RIGHTS
     ]
+
+
+# Former names, which are released.
+haproxy = haproxy_config
+table = engine_calls_table

@@ -23,20 +23,23 @@ _TOKEN = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S')
 """A string, a comment or any other character of HCL."""
 
 
-class NoPolicy(BridgeError):
+class InexpressiblePolicy(BridgeError):
     """The configuration has a name that a policy or a role in Vault cannot express."""
 
     exit_code = Exit.USAGE
 
 
 def policy_text(header: Iterable[str], rules: Iterable[Rule]) -> str:
-    """Return rules as HCL, below comment lines. Raises ``NoPolicy``."""
+    """Return rules as HCL, below comment lines. Raises ``InexpressiblePolicy``."""
     lines = (*map(encode.comment, header), *_lines(tuple(rules)))
     return "".join(f"{line}\n" for line in lines)
 
 
-def split(rules: tuple[Rule, ...]) -> list[list[Rule]]:
-    """Return the rules in their order, in groups that each fit a policy. Raises ``NoPolicy``."""
+def split_into_policies(rules: tuple[Rule, ...]) -> list[list[Rule]]:
+    """Return the rules in their order, in groups that each fit a policy.
+
+    Raises ``InexpressiblePolicy``.
+    """
     parts: list[list[Rule]] = [[]]
     used = 0
     for rule, line in zip(rules, _lines(rules), strict=True):
@@ -56,7 +59,7 @@ def _lines(rules: tuple[Rule, ...]) -> Iterator[str]:
     for rule, stanza in zip(rules, stanzas, strict=True):
         if rule.problem:
             hint = "use another name in Vault, or `trees` if you mean all paths of a folder"
-            raise NoPolicy(rule.problem, hint=hint)
+            raise InexpressiblePolicy(rule.problem, hint=hint)
         yield f"{stanza:<{width}}  {encode.comment(rule.why)}"
 
 
@@ -81,11 +84,13 @@ class VaultWrite:
         """The write as a ``vault write`` command."""
         return encode.shell("vault", "write", self.path, *(f"{k}={v}" for k, v in self.fields))
 
-    def differing(self, stored: Mapping[str, Any]) -> tuple[str, ...]:
+    def differing_fields(self, stored: Mapping[str, Any]) -> tuple[str, ...]:
         """Return the fields that have another value in Vault."""
         return tuple(
             key for key, value in self.fields if not _equals_stored(key, value, stored.get(key))
         )
+
+    differing = differing_fields  # released name
 
 
 def _tokens(hcl: str) -> list[str]:
@@ -104,3 +109,8 @@ def _equals_stored(key: str, wanted: str, stored: object) -> bool:
     if isinstance(stored, int):
         return duration(wanted) == stored
     return wanted == stored
+
+
+# Former names, which are released.
+NoPolicy = InexpressiblePolicy
+split = split_into_policies

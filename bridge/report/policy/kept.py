@@ -15,21 +15,21 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
-from bridge.report.policy.rules import held_lease_rules, rules_of
+from bridge.report.policy.rules import all_bridge_rules, existing_lease_rules
 from bridge.sources.kinds import kind_of
 
 _ROLE_PATHS = re.compile(r".+/(roles?|static-roles|issuer)/[^/]+|sys/mounts/.+/tune")
 """The API paths that show the lifetimes of a role or an issuer."""
 
 
-def kept_rules(
+def still_needed_rules(
     desired: Desired, vault: VaultSettings, swarm: SwarmView
 ) -> dict[str, tuple[Rule, ...]]:
     """Return the rules that the configuration's own lack, by the Docker secret that needs them."""
-    granted = {rule.path for rule in rules_of(desired, vault)}
+    granted = {rule.path for rule in all_bridge_rules(desired, vault)}
     configured = {secret.name: secret.source for secret in desired.secrets}
     by_name = {}
-    for version in swarm.mirrors:
+    for version in swarm.versions:
         source = version.identity.source
         if version.instance != desired.instance or source.namespace != vault.namespace:
             continue
@@ -45,7 +45,7 @@ def _rules_of_credential(version: SecretVersion, vault: VaultSettings) -> Iterab
     if version.leased is None or version.leased.ended:
         return ()
     if role := version.lease_role:
-        return *_harmless_rules(role), *held_lease_rules(vault)
+        return *_harmless_rules(role), *existing_lease_rules(vault)
     return _harmless_rules(version.identity.source)
 
 

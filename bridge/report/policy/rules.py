@@ -10,11 +10,11 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import CUSTODY, PIPELINE, VaultSettings
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.source import Source
-from bridge.report.policy.hcl import VaultWrite, policy_text, split
+from bridge.report.policy.hcl import VaultWrite, policy_text, split_into_policies
 from bridge.report.vault_status.requests import reading_rules, requester_rules
-from bridge.report.vault_status.rules import bridge_rules, reader_rules
+from bridge.report.vault_status.rules import status_reader_rules, status_writer_rules
 from bridge.sources.kinds import kind_of
-from bridge.sources.units import units_of
+from bridge.sources.units import group_into_read_units
 
 _TOKEN_ROLE = {
     "orphan": "true",
@@ -28,17 +28,17 @@ REVOKE_SELF = Rule("auth/token/revoke-self", ("update",), "revoke a command's to
 RENEW_SELF = Rule("auth/token/renew-self", ("update",), "keep the bridge's token alive")
 
 
-def custody_name(vault: VaultSettings) -> str:
+def custody_policy_name(vault: VaultSettings) -> str:
     """Return the name of the policy of custody tokens."""
     return f"{vault.policy}-{CUSTODY}"
 
 
-def pipeline_name(vault: VaultSettings) -> str:
+def pipeline_policy_name(vault: VaultSettings) -> str:
     """Return the name of the policy of a pipeline that writes leased credentials into KV."""
     return f"{vault.policy}-{PIPELINE}"
 
 
-def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
+def own_token_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
     """Return the rules for the bridge's own token.
 
     Vault's ``default`` policy contains all but the last; a role without that policy needs them
@@ -57,7 +57,7 @@ def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
     return rules
 
 
-def rules_for(source: Source) -> tuple[Rule, ...]:
+def source_rules(source: Source) -> tuple[Rule, ...]:
     """Return the rules for a source; the first one is only for reading versions."""
     rules = kind_of(source).rules(source)
     if "*" in str(source):
@@ -120,7 +120,7 @@ def token_role_rule(vault: VaultSettings) -> Rule | None:
 def _token_role(vault: VaultSettings) -> VaultWrite:
     assert vault.custody  # noqa: S101 - there is a token role only where it is configured
     path = f"auth/token/roles/{vault.custody.token_role}"
-    return VaultWrite.of(path, allowed_policies=custody_name(vault), **_TOKEN_ROLE)
+    return VaultWrite.of(path, allowed_policies=custody_policy_name(vault), **_TOKEN_ROLE)
 
 
 def token_role_command(vault: VaultSettings) -> str:
@@ -134,10 +134,10 @@ def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ..
         return lease_rules(vault)
     if not any(secret.content.lease for secret in desired.secrets):
         return ()
-    return held_lease_rules(vault)
+    return existing_lease_rules(vault)
 
 
-def held_lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
+def existing_lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
     """Return the rules for renewing and revoking leases that exist already."""
     return tuple(rule for rule in lease_rules(vault) if not rule.path.startswith(_CREATE))
 
@@ -148,22 +148,26 @@ def creds_rules(desired: Desired) -> tuple[Rule, ...]:
     return tuple(rule for source in sources for rule in kind_of(source).custody_rules(source))
 
 
-def rules_of(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> tuple[Rule, ...]:
+def all_bridge_rules(
+    desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
+) -> tuple[Rule, ...]:
     """Return all rules for the bridge's token with a configuration, each path once, in order.
 
     Args:
-        kept: Further rules, for credentials in the swarm: see ``kept_rules``.
+        kept: Further rules, for credentials in the swarm: see ``still_needed_rules``.
     """
     secrets = {secret.source for secret in desired.secrets}
     secrets.update(tree.place for tree in desired.trees)
     rules: list[Rule] = []
     for source in desired.sources:
         only_versions = not (source in secrets or source.leased)  # a path of ``rotate_on``
-        rules += rules_for(source)[: 1 if only_versions else None]
+        rules += source_rules(source)[: 1 if only_versions else None]
     for source in desired.sources:
         outline = kind_of(source).outline_rule(source) if source in secrets else None
         rules += (outline,) if outline else ()
-    folders = {unit.folder: kind_of(unit.sources[0]) for unit in units_of(desired.sources)}
+    folders = {
+        unit.folder: kind_of(unit.sources[0]) for unit in group_into_read_units(desired.sources)
+    }
     for folder, kind in folders.items():
         rules += kind.folder_rules(folder) if folder else ()
     rules += trigger_rules(vault)
@@ -173,13 +177,13 @@ def rules_of(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) 
     rules += () if vault.custody else creds_rules(desired)
     role = token_role_rule(vault) if leases else None
     rules += (role, _TOKEN_TUNING) if role else ()
-    rules += (*bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
+    rules += (*status_writer_rules(desired, vault), *signing_rules(vault), *own_token_rules(vault))
     return tuple(dict.fromkeys(rules))
 
 
 def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the whole policy as one text, whatever its size. Raises ``NoPolicy``."""
-    return policy_text(_header(desired, vault, vault.policy), rules_of(desired, vault))
+    """Return the whole policy as one text, whatever its size. Raises ``InexpressiblePolicy``."""
+    return policy_text(_header(desired, vault, vault.policy), all_bridge_rules(desired, vault))
 
 
 def policy_parts(
@@ -187,24 +191,24 @@ def policy_parts(
 ) -> dict[str, str]:
     """Return the policies of the bridge's token by name: one, unless that is too large for Vault.
 
-    Raises ``NoPolicy``.
+    Raises ``InexpressiblePolicy``.
     """
-    rules = rules_of(desired, vault, kept)
-    parts = split(rules)
+    rules = all_bridge_rules(desired, vault, kept)
+    parts = split_into_policies(rules)
     if len(parts) > 1:
         # A token from before the split has only the first part. It must still keep leases alive.
-        vital = {*own_rules(vault), *lease_rules(vault), *signing_rules(vault), *kept}
-        vital.update(creds_rules(desired), *(rules_for(s) for s in desired.sources if s.leased))
-        parts = split(tuple(sorted(rules, key=lambda rule: rule not in vital)))
+        vital = {*own_token_rules(vault), *lease_rules(vault), *signing_rules(vault), *kept}
+        vital.update(creds_rules(desired), *(source_rules(s) for s in desired.sources if s.leased))
+        parts = split_into_policies(tuple(sorted(rules, key=lambda rule: rule not in vital)))
     return _named_parts(vault.policy, parts, lambda name: _header(desired, vault, name))
 
 
-def reader_name(vault: VaultSettings) -> str:
+def reader_policy_name(vault: VaultSettings) -> str:
     """Return the name of the policy for reading the status in Vault."""
     return f"{vault.policy}-reader"
 
 
-def reader_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     """Return the reader's policies by name, like ``policy_parts``; empty without a status."""
 
     def header(name: str) -> list[str]:
@@ -214,11 +218,13 @@ def reader_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
             "its other capabilities on these paths, and does not need this policy.",
         ]
 
-    rules = reader_rules(desired, vault)
-    return _named_parts(reader_name(vault), split(rules), header) if rules else {}
+    rules = status_reader_rules(desired, vault)
+    return (
+        _named_parts(reader_policy_name(vault), split_into_policies(rules), header) if rules else {}
+    )
 
 
-def requester_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+def requester_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     """Return the policy of people who may write requests, by name; empty if requests are off."""
     name, rules = f"{vault.policy}-requester", requester_rules(desired.instance, vault)
     header = [
@@ -238,7 +244,9 @@ def _named_parts(
 def policies(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> dict[str, str]:
     """Return all policies that the bridge needs by name, including that of custody tokens."""
     custody = custody_hcl(desired, vault)
-    return policy_parts(desired, vault, kept) | ({custody_name(vault): custody} if custody else {})
+    return policy_parts(desired, vault, kept) | (
+        {custody_policy_name(vault): custody} if custody else {}
+    )
 
 
 def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
@@ -259,7 +267,9 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
     rules = dict.fromkeys((*creds_rules(desired), *pipeline_rules))
     if not rules or not vault.custody:
         return ""
-    head = f"The policy {custody_name(vault)}, for custody tokens. Attach it to no other token."
+    head = (
+        f"The policy {custody_policy_name(vault)}, for custody tokens. Attach it to no other token."
+    )
     return policy_text([head], rules)
 
 
@@ -277,7 +287,7 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
         Rule(f"{_CREATE}{vault.custody.token_role}", ("update",), "create a custody token"),
         *(rule for source in sources for rule in kind_of(source).writer_rules(source)),
     )
-    name = pipeline_name(vault)
+    name = pipeline_policy_name(vault)
     commands = (
         f"vault-bridge policy --pipeline | vault policy write {name} -",
         *_custody_commands(vault),
@@ -293,7 +303,9 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
     return policy_text(head, rules)
 
 
-def commands(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> tuple[str, ...]:
+def setup_commands(
+    desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
+) -> tuple[str, ...]:
     """Return the commands that write the policy, and create a login with it."""
     names = list(policy_parts(desired, vault, kept))
     first = (
@@ -327,11 +339,11 @@ def namespace_commands(vault: VaultSettings) -> tuple[str, ...]:
 
 
 def _custody_commands(vault: VaultSettings) -> tuple[str, str]:
-    policy = f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -"
+    policy = f"vault-bridge policy --custody | vault policy write {custody_policy_name(vault)} -"
     return policy, token_role_command(vault)
 
 
-def writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
+def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
     """Return the writes that ``commands`` performs, in order; with AppRole also its mount.
 
     The roles of other methods are not included, since the configuration does not define who may use
@@ -384,3 +396,16 @@ def login_command(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] =
         period = _PERIOD_WITH_LEASES if creds_rules(desired) else "24h"
         return f"vault token create {policy_flags} -no-default-policy -orphan -period={period}"
     return VaultWrite.of(login_role(vault), **fields).command
+
+
+# Former names, which are released.
+custody_name = custody_policy_name
+pipeline_name = pipeline_policy_name
+own_rules = own_token_rules
+rules_for = source_rules
+rules_of = all_bridge_rules
+reader_name = reader_policy_name
+reader_parts = reader_policies
+requester_parts = requester_policies
+commands = setup_commands
+writes = setup_writes

@@ -9,12 +9,12 @@ from collections.abc import Iterator, Sequence
 
 from bridge import encode
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.settings import NAME, VaultSettings, name_in_vault
+from bridge.model.configuration.settings import DEFAULT_NAME_IN_VAULT, VaultSettings, name_in_vault
 from bridge.model.vault.policy_rule import Rule
-from bridge.report.policy.hcl import NoPolicy
+from bridge.report.policy.hcl import InexpressiblePolicy
 from bridge.report.policy.rules import (
     creds_rules,
-    custody_name,
+    custody_policy_name,
     enable_commands,
     login_command,
     login_role,
@@ -58,17 +58,17 @@ checked() {
 }"""
 
 
-def script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
+def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
     """Return the script, for somebody to review and then run.
 
     It contains the policies, so that exactly the reviewed text is written. With AppRole it enables
-    the method if it is missing. It creates no secret id. Raises ``NoPolicy``.
+    the method if it is missing. It creates no secret id. Raises ``InexpressiblePolicy``.
     """
     by_name = policies(desired, vault, kept)
     roles = dict(_roles(desired, vault))
     for path in roles:
         if path != encode.line(path):  # quoting would be safe, but could mislead a reviewer
-            raise NoPolicy(
+            raise InexpressiblePolicy(
                 f"the role {encode.line(path)} has a control character in its name",
                 hint="correct `vault.auth.role` or `vault.custody.token_role`",
             )
@@ -77,7 +77,7 @@ def script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) ->
         f"# For the instance {desired.instance} they write",
         *(f"#   the policy {name}" for name in by_name),
         *(encode.comment(f"  the role {path}") for path in roles),
-        *former_name(desired.instance, vault),
+        *shared_policy_name_advice(desired.instance, vault),
         "set -eu",
         *namespace_commands(vault),
     ]
@@ -90,7 +90,7 @@ def script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) ->
     for name, hcl in by_name.items():
         lines += ["", f"checked vault write sys/policies/acl/{name} policy=- <<'HCL'", f"{hcl}HCL"]
     lines += _login(desired, vault, kept)
-    if by_name.keys() - {vault.policy, custody_name(vault)}:
+    if by_name.keys() - {vault.policy, custody_policy_name(vault)}:
         lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
     return "\n".join(lines) + "\n"
 
@@ -99,7 +99,7 @@ def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
     """Yield the path of each role that is written, and its field with the policy in it."""
     if vault.custody and creds_rules(desired):
         path = f"auth/token/roles/{vault.custody.token_role}"
-        yield path, f"allowed_policies {custody_name(vault)}"
+        yield path, f"allowed_policies {custody_policy_name(vault)}"
     if login_role(vault):
         yield login_role(vault), f"token_policies {vault.policy}"
 
@@ -120,8 +120,16 @@ def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iter
     yield encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}")
 
 
-def former_name(instance: str, vault: VaultSettings) -> Iterator[str]:
+def shared_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
     """Yield advice for a bridge that still uses the policy name shared by all instances."""
-    if vault.policy == name_in_vault(instance) != NAME:
-        yield f"# If this bridge already uses the policy {NAME}, set `vault.policy: {NAME}` first"
+    if vault.policy == name_in_vault(instance) != DEFAULT_NAME_IN_VAULT:
+        yield (
+            f"# If this bridge already uses the policy {DEFAULT_NAME_IN_VAULT}, set `vault.policy: "
+            f"{DEFAULT_NAME_IN_VAULT}` first"
+        )
         yield "# to keep the existing names."
+
+
+# Former names, which are released.
+script = setup_script
+former_name = shared_policy_name_advice

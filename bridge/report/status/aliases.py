@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.decide.versions.aliases import restarted_by_deploy
+from bridge.decide.versions.aliases import services_restarted_by_deploy
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.version_name import VersionName
 
@@ -29,7 +29,7 @@ class AliasLine:
     version_name: VersionName | None = None
 
     @property
-    def holds(self) -> str:
+    def held_version_text(self) -> str:
         """The version that the alias holds, as text."""
         if self.version is None:
             return "no known version"
@@ -38,9 +38,11 @@ class AliasLine:
             return name.note or "a hand-made value"
         return str(name)
 
+    holds = held_version_text  # released name
+
     def __str__(self) -> str:
         users = f", in the spec of {', '.join(self.services)}" if self.services else ""
-        parts = [f"{self.name} holds {self.holds}{users}"]
+        parts = [f"{self.name} holds {self.held_version_text}{users}"]
         if self.restarts:
             services = ", ".join(self.restarts)
             parts.append(
@@ -53,7 +55,7 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
     """Return the aliases of one secret by name, also those that are no longer configured."""
     lines = []
     for alias in sorted(swarm.aliases_of(instance, name), key=lambda alias: alias.name):
-        version = swarm.mirror_by_id.get(alias.version_id or "")
+        version = swarm.version_by_id.get(alias.version_id or "")
         services = swarm.services_by_alias.get(alias.id, ())
         line = AliasLine(
             name=alias.name,
@@ -61,7 +63,7 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
             version=version.identity.version if version else None,
             version_name=version.name if version else None,
             services=tuple(sorted(service.name for service in services)),
-            restarts=tuple(service.name for service in restarted_by_deploy(alias, swarm)),
+            restarts=tuple(service.name for service in services_restarted_by_deploy(alias, swarm)),
         )
         lines.append(line)
     return tuple(lines)

@@ -19,17 +19,17 @@ def exit_code(plan: Plan | Forecast) -> Exit:
     """Return the highest exit code that applies to the holds and failures."""
     if not isinstance(plan, Plan):
         failures = (service.reason for _, service in plan.failed)
-        return _highest_code(_before_a_deploy(plan.holds), failures)
+        return _highest_code(_without_hand_made_holds(plan.holds), failures)
     holds = (hold for hold in plan.holds if not hold.waits)
     return _highest_code(holds, _failures(plan))
 
 
 def sync_exit_code(plan: Plan) -> Exit:
     """Return the exit code of ``sync``, which only warns of what the next deploy may cure."""
-    return exit_code(replace(plan, holds=_before_a_deploy(plan.holds)))
+    return exit_code(replace(plan, holds=_without_hand_made_holds(plan.holds)))
 
 
-def _before_a_deploy(holds: Iterable[Hold]) -> tuple[Hold, ...]:
+def _without_hand_made_holds(holds: Iterable[Hold]) -> tuple[Hold, ...]:
     # Pipelines run `plan` and `sync` first, so their failure would keep that deploy from coming.
     return tuple(hold for hold in holds if hold.reason != Reason.HAND_MADE_IN_USE)
 
@@ -37,7 +37,7 @@ def _before_a_deploy(holds: Iterable[Hold]) -> tuple[Hold, ...]:
 def _failures(plan: Plan) -> Iterator[Reason]:
     """Yield why services fail."""
     for condition in plan.conditions:
-        if condition.lost:
+        if condition.has_lost_credential:
             yield Reason.CREDENTIAL_ENDED  # logins fail until the replacement has arrived
         if condition.state == State.DEGRADED:
             yield condition.reason  # its service may have been removed
@@ -55,7 +55,7 @@ def _highest_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:
     return max(codes)
 
 
-def outcome(plan: Plan, name: str, *, back: bool) -> Plan:
+def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
     """Return the part of a plan that determines the result of a command run with ``--wait``.
 
     Args:
@@ -81,3 +81,7 @@ def _without_rolled_back(condition: Condition) -> Condition:
     expected = (Reason.SET_ASIDE, Reason.HAND_MADE_IN_USE)
     remaining = tuple(service for service in services if service.reason not in expected)
     return replace(condition, services=remaining, message="")
+
+
+# Former names, which are released.
+outcome = plan_for_exit_code

@@ -7,16 +7,16 @@ from collections.abc import Iterable, Iterator
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.conditions import Condition
 from bridge.model.swarm.view import SwarmView
-from bridge.report.vault_status.obstacles import of_guessed_workers
+from bridge.report.vault_status.obstacles import guessed_worker_notes
 
 
-def guess_lines(
+def guessed_worker_warnings(
     conditions: Iterable[Condition], desired: Desired, swarm: SwarmView
 ) -> Iterator[str]:
     """Yield the caveat of ``wait`` for each secret that has unused versions."""
     if not desired.rollout.guesses_workers:
         return
     for name in (c.name for c in conditions if c.unused or c.unused_names):
-        for version in swarm.mirrors_of(desired.instance, name):
-            for guess in of_guessed_workers(version, swarm):
+        for version in swarm.versions_of(desired.instance, name):
+            for guess in guessed_worker_notes(version, swarm):
                 yield f"{name}: {guess.text}. Read its log before you revoke anything."

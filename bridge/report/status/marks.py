@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from bridge.model.stored.history import VersionHistory, without_adoption_marks
-from bridge.model.stored.requests import Do, pause_of
+from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import known_moment, timestamp
+from bridge.model.text.times import parse_seconds_or_none, timestamp
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,9 @@ def _operator_marks(name: str, swarm: SwarmView) -> Iterator[Mark]:
     if pause := pause_of(swarm.pauses, name):
         scope = "all secrets" if "" in swarm.pauses else "this secret"
         yield Mark(
-            f"{_operator_name(pause.by)}: pause of {scope}", known_moment(pause.at), pause.why
+            f"{_operator_name(pause.by)}: pause of {scope}",
+            parse_seconds_or_none(pause.at),
+            pause.why,
         )
     if verdict := swarm.verdicts.get(name):
         text = f"v{verdict.identity.version} is refused ({verdict.reason})"
@@ -50,7 +52,7 @@ def _operator_marks(name: str, swarm: SwarmView) -> Iterator[Mark]:
         for command in (request, *request.then):
             yield Mark(
                 f"{_operator_name(command.by)}: {command.text}",
-                known_moment(command.at),
+                parse_seconds_or_none(command.at),
                 command.why,
             )
         if request.refused:
@@ -59,16 +61,16 @@ def _operator_marks(name: str, swarm: SwarmView) -> Iterator[Mark]:
         text = f"{_operator_name(approval.by)}: approve v{approval.version}"
         if approval.outside_windows:
             text += " outside windows"
-        yield Mark(text, known_moment(approval.at), approval.why)
+        yield Mark(text, parse_seconds_or_none(approval.at), approval.why)
     if fields := swarm.fields.get(name):
         yield Mark(
             f"{_operator_name(fields.by)}: apply file fields",
-            known_moment(fields.at),
+            parse_seconds_or_none(fields.at),
             fields.refused,
         )
     if refusal := swarm.refusals.get(name):
         text = f"Refused by a server: {refusal.reason}"
-        yield Mark(text, known_moment(refusal.at), refusal.message)
+        yield Mark(text, parse_seconds_or_none(refusal.at), refusal.message)
 
 
 def _operator_name(name: str) -> str:
@@ -78,17 +80,17 @@ def _operator_name(name: str) -> str:
 def _version_marks(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[Mark]:
     for version in without_adoption_marks(tuple(versions)):
         label = str(version.name)
-        if (request := version.asked) and not version.withdrawn:
+        if (request := version.asked) and not version.is_quarantined_for_all:
             text = f"{_operator_name(request.by)}: `{request.do}` chose {label} for the services"
-            if request.do in (Do.ROTATE, Do.RESYNC):
+            if request.do in (RequestCommand.ROTATE, RequestCommand.RESYNC):
                 text = f"{_operator_name(request.by)}: `{request.do}` created {label}"
-            yield Mark(text, known_moment(request.at), request.why)
+            yield Mark(text, parse_seconds_or_none(request.at), request.why)
         if version.deletion:
             yield Mark(f"{label} is {version.deletion} in Vault", None, "")
-        for setback in VersionHistory(version).setbacks():
-            service = swarm.service_by_id.get(setback.service_id)
-            name = service.name if service else setback.service_id
-            if setback.service_id in swarm.gone_services(version):
+        for mark in VersionHistory(version).quarantines_and_blocks():
+            service = swarm.service_by_id.get(mark.service_id)
+            name = service.name if service else mark.service_id
+            if mark.service_id in swarm.removed_service_ids(version):
                 name = "a removed service"
             subject = f"{label} on {name}" if name else label
-            yield Mark(f"{subject} {setback.what}", known_moment(setback.at), setback.why)
+            yield Mark(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)

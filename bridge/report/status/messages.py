@@ -7,19 +7,19 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from bridge import encode
-from bridge.decide.status.advice_facts import with_failed_correction
+from bridge.decide.status.advice_facts import with_unusable_correction_cause
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.swarm.view import grouped
-from bridge.model.vault.view import NOT_ASKED
+from bridge.model.vault.view import NOT_QUERIED
 from bridge.report.instance_holds import condition_of_instance, unshown_instance_holds
 from bridge.report.next_step import (
     affected_services,
     step_sentences,
     with_deadline,
 )
-from bridge.report.terminal.rows import few
+from bridge.report.terminal.rows import abbreviated_list
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,15 +34,15 @@ class _Message:
     names_services: bool = field(default=False, kw_only=True)
 
     @property
-    def about(self) -> str:
+    def subject_names(self) -> str:
         """The names of the secret and the services concerned."""
         name = self.secret.name or "all secrets"
         if self.names_services or not self.services:
             return name
-        return f"{name} on {few(self.services)}"
+        return f"{name} on {abbreviated_list(self.services)}"
 
     @property
-    def needs_somebody(self) -> bool:
+    def needs_action(self) -> bool:
         """Whether a next step belongs to the message."""
         if Reason.WISHED in (self.secret.reason, self.secret.cause):
             return False  # the step might repeat the pending request
@@ -50,7 +50,7 @@ class _Message:
             return self.secret.cause == Reason.STALE_DEPLOY
         if self.state == State.SYNCED:
             return self.secret.state == State.SYNCED and self.reason == self.secret.reason
-        return self.text != NOT_ASKED.message
+        return self.text != NOT_QUERIED.message
 
     @property
     def cause(self) -> tuple[str, Reason, State]:
@@ -58,7 +58,7 @@ class _Message:
         return self.text, self.reason, self.state
 
 
-def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
+def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
     """Yield each message once, and each secret's next step below the message of its cause.
 
     A cause that several secrets share, such as an outage, is one message. If a service waits for
@@ -68,7 +68,7 @@ def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str
 
 
 def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
-    """Like ``words_of``, with a line for each step."""
+    """Like ``message_and_step_lines``, with a line for each step."""
     return _message_lines(_all_messages([condition], holds), _one_to_a_line)
 
 
@@ -77,7 +77,10 @@ _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_B
 
 
 def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> Iterator[str]:
-    """Like ``words_of``, with only the first step, and one message on a secret's progress."""
+    """Like ``message_and_step_lines``, but shorter.
+
+    It has only the first step, and one message on a secret's progress.
+    """
     messages = []
     with_progress = set()
     for message in _all_messages(conditions, holds):
@@ -112,34 +115,37 @@ def _only_the_first(sentences: list[str], name: str) -> list[str]:
 def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
     holds = tuple(holds)
     of_instance = map(condition_of_instance, unshown_instance_holds(conditions, holds))
-    conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
+    conditions = tuple(with_unusable_correction_cause(condition, holds) for condition in conditions)
     own = chain(*map(_messages, (*of_instance, *conditions)))
-    put_back = chain(*map(_hidden_put_backs, conditions))
-    return [*own, *dict.fromkeys(_hold_messages(conditions, holds)), *put_back]
+    restore_warnings = chain(*map(_outranked_restore_warnings, conditions))
+    return [*own, *dict.fromkeys(_hold_messages(conditions, holds)), *restore_warnings]
 
 
-def _hidden_put_backs(condition: Condition) -> Iterator[_Message]:
+def _outranked_restore_warnings(condition: Condition) -> Iterator[_Message]:
     """Yield the warning of a file that the bridge has put back, if another finding outranks it."""
     reason = Reason.STALE_DEPLOY
     # Only a deploy that took a file away has steps of its own.
     names = {own.service for own in condition.own_steps if own.reason == reason}
     text = next((each.message for each in condition.outranked if each.reason == reason), None)
-    if text is None or not names or condition.innermost == reason:
+    if text is None or not names or condition.root_reason == reason:
         return
     listed = [s.name for s in condition.services if s.name in names and s.asked_by == AskedBy.FILE]
     if listed:  # the secret's one list of steps belongs to the other finding
-        edit = f"remove {few(listed)} from the `services` of {condition.name}"
+        edit = f"remove {abbreviated_list(listed)} from the `services` of {condition.name}"
         text += f". To take it away for good, first {edit} or remove that entry"
     yield _Message(condition, (), text, reason, State.SYNCED)
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
-    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_somebody)
+    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_action)
     leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
     by_cause = grouped((message.cause, message) for message in messages)
     for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
-        yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
+        yield (
+            f"{abbreviated_list([message.subject_names for message in alike], separator)}: "
+            f"{text} ({reason})"
+        )
         secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
         # Reading the log settles no kind, so that step must not stand alone.
         needs_all = layout is _only_the_first and reason == Reason.KIND_UNKNOWN
@@ -147,7 +153,7 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
 
 
 def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
-    return message.reason != message.secret.innermost, message.reason != message.secret.reason
+    return message.reason != message.secret.root_reason, message.reason != message.secret.reason
 
 
 def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterator[str]:
@@ -162,7 +168,10 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
             lines.append(with_deadline(last, condition))
             names_by_lines.setdefault(tuple(lines), []).append(condition.name)
     for (first, *others), names in names_by_lines.items():
-        yield f"  To do{f' for {few(names)}' if len(names) < len(conditions) else ''}: {first}"
+        yield (
+            f"  To do{f' for {abbreviated_list(names)}' if len(names) < len(conditions) else ''}: "
+            f"{first}"
+        )
         yield from (f"    {line}" for line in others)
 
 
@@ -211,5 +220,7 @@ def _messages(condition: Condition) -> Iterator[_Message]:
 def _without_repeats(text: str, shown: str) -> str:
     """Return a text without those further sentences that the message above it has too."""
     first, *further = text.split(". ")
-    known = shown.removesuffix(".").split(". ")
-    return ". ".join([first, *(each for each in further if each.removesuffix(".") not in known)])
+    shown_sentences = shown.removesuffix(".").split(". ")
+    return ". ".join(
+        [first, *(each for each in further if each.removesuffix(".") not in shown_sentences)]
+    )

@@ -12,35 +12,35 @@ from rich.text import Text
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.history import Attempt, VersionHistory, without_adoption_marks
-from bridge.model.stored.marks import FAILURES
+from bridge.model.stored.history import RolloutAttempt, VersionHistory, without_adoption_marks
+from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.text.times import largest_unit, moment
-from bridge.model.vault.view import NOT_ASKED
+from bridge.model.text.times import parse_seconds, rounded_duration_text
+from bridge.model.vault.view import NOT_QUERIED
 from bridge.report.status.aliases import alias_lines, next_deploy_restarts
 from bridge.report.status.marks import marks_of
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
-    age,
-    lease_words,
-    state_of,
+    age_text,
+    lease_lines,
+    state_cell,
     still_needed_lines,
-    tasks_of,
+    task_count_text,
     unchecked_lines,
 )
-from bridge.report.terminal.rows import OF_STATE, few, print_table, print_words
+from bridge.report.terminal.rows import STYLE_BY_STATE, abbreviated_list, print_table, print_wrapped
 
-_NAMED_IN = {
+_MAPPING_ORIGINS = {
     AskedBy.FILE: "the configuration",
     AskedBy.LABEL: "its label",
     AskedBy.REFERENCE: "its spec",
 }
 """The place that says that a service gets a secret."""
 
-_IN_PART = "set aside in part"  # as JSON has it
+_PARTLY_QUARANTINED = "set aside in part"  # as JSON has it
 
-_PLAIN_STANDINGS = {
+_PLAIN_VERSION_STATES = {
     "set aside": "withdrawn",
     "ended": "revoked or expired",
     "dead": "no longer valid",
@@ -55,13 +55,13 @@ def _heading(condition: Condition, source: str) -> Text:
     return Text.assemble(
         (condition.name, "bold"),
         "  ",
-        (condition.state, OF_STATE[condition.state]),
+        (condition.state, STYLE_BY_STATE[condition.state]),
         f": {condition.reason}",
         f"  from {source}{in_vault}" if source else "",
     )
 
 
-def print_one(
+def print_secret_details(
     condition: Condition,
     swarm: SwarmView,
     instance: str,
@@ -77,30 +77,30 @@ def print_one(
         holds: The plan's holds, which are shown even if the secret has a worse state.
         source: Its path or role in Vault; empty if it is not in the configuration.
     """
-    versions = swarm.mirrors_of(instance, condition.name)
+    versions = swarm.versions_of(instance, condition.name)
     console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
     details = list(detail_lines(condition, holds))
     for line in (*details, *unchecked_lines([condition]), *still_needed_lines([condition])):
-        print_words(line, console)
-    print_words("", console)
+        print_wrapped(line, console)
+    print_wrapped("", console)
     spare = "MIRRORED", "USED BY", "MADE IN VAULT"
     print_table(_version_table(versions, swarm, now), console, spare=spare)
-    print_words("", console)
+    print_wrapped("", console)
     print_table(_service_table(condition, now), console, spare=("NAMED IN", "CHANGED", "REASON"))
     parts = {
         "Also found": _outranked_lines(condition, "\n".join(details)),
         "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
         "Rolls": _roll_lines(versions, swarm),
         "Marks": list(map(str, marks_of(condition.name, versions, swarm))),
-        "Credentials": lease_words(condition, now, limits=True),
+        "Credentials": lease_lines(condition, now, limits=True),
         "Reported by Swarm": _engine_lines(condition, swarm),
     }
     for title, lines in parts.items():
         if lines:
-            print_words("", console)
-            print_words(title, console, style="bold")
+            print_wrapped("", console)
+            print_wrapped(title, console, style="bold")
         for line in lines:
-            print_words(f"  {line}", console)
+            print_wrapped(f"  {line}", console)
 
 
 def _outranked_lines(condition: Condition, printed: str) -> list[str]:
@@ -108,11 +108,11 @@ def _outranked_lines(condition: Condition, printed: str) -> list[str]:
     findings = list(condition.outranked)
     for service in condition.services:
         findings += service.outranked
-    new = (f for f in findings if f.message not in printed and f.message != NOT_ASKED.message)
+    new = (f for f in findings if f.message not in printed and f.message != NOT_QUERIED.message)
     lines = []
     for (message, reason), alike in grouped(((f.message, f.reason), f) for f in new).items():
         names = dict.fromkeys(finding.service or condition.name for finding in alike)
-        lines.append(f"{few(list(names))}: {message} ({reason})")
+        lines.append(f"{abbreviated_list(list(names))}: {message} ({reason})")
     return lines
 
 
@@ -156,11 +156,13 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
         identity = version.identity
         removed = " ".join(filter(None, (version.name.docker_name, "(removed)")))
         table.add_row(
-            "-" if identity.by_hand else f"v{identity.version}",
-            ", ".join(file.name for file in version.available.values()) or removed,
-            "-" if identity.by_hand else identity.created.partition(".")[0].removesuffix("Z") + "Z",
-            f"{age(version.created, now)} ago",
-            _standing_in_words(version) + _unchanged_note(version),
+            "-" if identity.is_hand_made else f"v{identity.version}",
+            ", ".join(file.name for file in version.available_files.values()) or removed,
+            "-"
+            if identity.is_hand_made
+            else identity.created.partition(".")[0].removesuffix("Z") + "Z",
+            f"{age_text(version.created, now)} ago",
+            _plain_version_state(version) + _unchanged_note(version),
             ", ".join(_users(version, swarm)) or "-",
         )
     return table
@@ -174,16 +176,18 @@ def _users(version: SecretVersion, swarm: SwarmView) -> list[str]:
     return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
-def _standing_in_words(version: SecretVersion) -> str:
-    word = standing(version)
-    if word == _IN_PART:
+def _plain_version_state(version: SecretVersion) -> str:
+    word = version_state(version)
+    if word == _PARTLY_QUARANTINED:
         return (
-            "failed on a service" if version.quarantines(*FAILURES) else "set aside by an operator"
+            "failed on a service"
+            if version.quarantines(*FAILURE_CAUSES)
+            else "set aside by an operator"
         )
-    return _PLAIN_STANDINGS.get(word, word)
+    return _PLAIN_VERSION_STATES.get(word, word)
 
 
-def standing(version: SecretVersion) -> str:
+def version_state(version: SecretVersion) -> str:
     """Return the state of a version, in one or two words."""
     if version.leased and version.leased.ended:
         return "ended"
@@ -192,7 +196,7 @@ def standing(version: SecretVersion) -> str:
     if version.leased and version.leased.dead:
         return "dead"
     if version.quarantined:
-        return "set aside" if version.withdrawn else _IN_PART
+        return "set aside" if version.is_quarantined_for_all else _PARTLY_QUARANTINED
     if version.unused:
         return "failed" if version.has_failed else "unused"
     if version.has_failed:
@@ -206,15 +210,15 @@ def standing(version: SecretVersion) -> str:
 def _service_table(condition: Condition, now: float) -> Table:
     table = _empty_table("SERVICE", "VERSION", "TASKS", "CHANGED", "STATE", "REASON", "NAMED IN")
     for service in condition.services:
-        changed = f"{age(service.changed, now)} ago" if service.changed is not None else "-"
+        changed = f"{age_text(service.changed, now)} ago" if service.changed is not None else "-"
         table.add_row(
             service.name,
             service.shown_version,
-            tasks_of(service),
+            task_count_text(service),
             changed,
-            state_of(service),
+            state_cell(service),
             service.reason,
-            _NAMED_IN[service.asked_by],
+            _MAPPING_ORIGINS[service.asked_by],
         )
     return table
 
@@ -233,18 +237,18 @@ def _roll_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str
     return [line for _, line in sorted(rolls, reverse=True)]
 
 
-def _attempt_result(attempt: Attempt) -> str:
+def _attempt_result(attempt: RolloutAttempt) -> str:
     if attempt.failed:
         return f"failed {attempt.failed}"
     if attempt.skipped:
         return f"skipped {attempt.done}, since its files are unchanged"
-    took = largest_unit(moment(attempt.done) - moment(attempt.started))
+    took = rounded_duration_text(parse_seconds(attempt.done) - parse_seconds(attempt.started))
     return f"begun {attempt.started}, " + (f"took {took}" if attempt.done else "not finished")
 
 
-def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str, Any]:
+def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str, Any]:
     """Return the additional keys of ``status NAME --json``: each version, and the marks."""
-    versions = swarm.mirrors_of(instance, condition.name)
+    versions = swarm.versions_of(instance, condition.name)
     return {
         "version_details": [
             {
@@ -253,7 +257,7 @@ def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str,
                 "created": version.identity.created,
                 "content_created": version.content_dates.created,
                 "unchanged": version.content_dates.unchanged,
-                "standing": standing(version),
+                "standing": version_state(version),
                 "good": version.confirmed or None,
                 "services": sorted(
                     service.name for service in swarm.services_by_secret.get(version.id, ())
@@ -264,3 +268,9 @@ def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str,
         "marks": [str(mark) for mark in marks_of(condition.name, versions, swarm)],
         "next_deploy_restarts": next_deploy_restarts(condition.name, swarm, instance),
     }
+
+
+# Former names, which are released.
+print_one = print_secret_details
+standing = version_state
+one_json = secret_details_json

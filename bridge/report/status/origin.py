@@ -10,13 +10,13 @@ from rich.text import Text
 
 from bridge.keys.durations import duration_text
 from bridge.model.cycle.conditions import Condition
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.snapshot import Snapshot
-from bridge.model.text.times import largest_unit, timestamp
-from bridge.model.versions.source import Ending
+from bridge.model.text.times import rounded_duration_text, timestamp
+from bridge.model.versions.source import InvalidatedBy
 
 
-def leader_json(holder: Holder | None) -> dict[str, Any] | None:
+def leader_json(holder: LeaderLeaseHolder | None) -> dict[str, Any] | None:
     """Return which bridge leads, or was the last to lead; None if there is none."""
     if holder is None:
         return None
@@ -28,12 +28,19 @@ def leader_json(holder: Holder | None) -> dict[str, Any] | None:
 def has_leases(conditions: Iterable[Condition]) -> bool:
     """Return whether there are leases that a bridge must renew."""
     return any(
-        lease.ending == Ending.LEASE for condition in conditions for lease in condition.leases
+        lease.invalidated_by == InvalidatedBy.LEASE
+        for condition in conditions
+        for lease in condition.leases
     )
 
 
 def print_leader(
-    holder: Holder | None, console: Console, now: float, *, leased: bool = False, asked: bool = True
+    holder: LeaderLeaseHolder | None,
+    console: Console,
+    now: float,
+    *,
+    leased: bool = False,
+    asked: bool = True,
 ) -> None:
     """Print below the table which bridge rotates, and where the data comes from.
 
@@ -53,7 +60,7 @@ def print_leader(
     if holder is None:
         console.print(Text(f"\nNo bridge is running.{suffix}", style="bold"))
         return
-    heartbeat = f"last heartbeat {largest_unit(holder.age(now))} ago"
+    heartbeat = f"last heartbeat {rounded_duration_text(holder.age(now))} ago"
     if not holder.leads(now):
         text = f"\nNo bridge is running: the bridge on {holder.host} was last seen at {holder.at}."
         if holder.ended:
@@ -74,7 +81,7 @@ def print_unreachable(error: str, console: Console) -> None:
     )
 
 
-def view_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
+def vault_data_origin_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
     """Return the origin of the data about Vault, and the time of its oldest part.
 
     Args:
@@ -86,7 +93,7 @@ def view_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any
     return {"from": "bridge", "as_of": timestamp(snapshot.oldest)}
 
 
-def print_view(
+def print_snapshot_age(
     snapshot: Snapshot | None, console: Console, now: float, *, command: str = "plan"
 ) -> None:
     """Print that the data about Vault is a local bridge's snapshot, and how old it is."""
@@ -94,13 +101,14 @@ def print_view(
         return
     queried = f", and Vault was asked for {snapshot.asked} more" if snapshot.asked else ""
     text = (
-        f"Vault's state is from the bridge running here, {largest_unit(now - snapshot.oldest)}"
+        "Vault's state is from the bridge running here, "
+        f"{rounded_duration_text(now - snapshot.oldest)}"
         f" old at most{queried}; `{command} --vault` asks Vault itself."
     )
     console.print(Text(text))
 
 
-CREDENTIAL_SOON = 7 * 86400.0
+CREDENTIAL_WARNING_SECONDS = 7 * 86400.0
 """Remaining seconds below which the expiry of the bridge's own credential is a warning."""
 
 
@@ -109,12 +117,18 @@ def credential_json(expires: float | None) -> dict[str, Any]:
     return {"ends": None if expires is None else timestamp(expires)}
 
 
-def print_credential(expires: float | None, console: Console, now: float) -> None:
+def print_credential_expiry(expires: float | None, console: Console, now: float) -> None:
     """Print when the bridge's own Vault credential expires, if that is known."""
     if expires is None:
         return
     text = (
         f"The bridge's credential for Vault expires at {timestamp(expires)},"
-        f" in {largest_unit(expires - now)}."
+        f" in {rounded_duration_text(expires - now)}."
     )
-    console.print(Text(text, style="bold" if expires - now < CREDENTIAL_SOON else ""))
+    console.print(Text(text, style="bold" if expires - now < CREDENTIAL_WARNING_SECONDS else ""))
+
+
+# Former names, which are released.
+view_json = vault_data_origin_json
+print_view = print_snapshot_age
+print_credential = print_credential_expiry

@@ -12,7 +12,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 
 _NO_BRIDGE_MESSAGE = "it waits for a bridge, and none runs"
 
@@ -20,7 +20,7 @@ _NEEDS_NO_BRIDGE = (Reason.NODE_LOST, Reason.LOOKING_AGAIN)
 """Reasons that do not wait for a bridge: Swarm does the work, or only a read is pending."""
 
 
-def with_who_begins(
+def with_unstarted_changes(
     plan: Plan,
     requests: Mapping[str, OperatorRequest],
     leader: str,
@@ -77,7 +77,11 @@ def _with_request(
     condition: Condition, request: OperatorRequest, leader: str, obstacle: str
 ) -> Condition:
     """Return a condition that names the secret's pending request, and who will carry it out."""
-    if request.do == Do.FORGET and condition.reason == Reason.REVOCATION_FAILED and leader:
+    if (
+        request.do == RequestCommand.FORGET
+        and condition.reason == Reason.REVOCATION_FAILED
+        and leader
+    ):
         return condition  # its message says what the request waits for
     who = "no bridge runs: `vault-bridge sync`"
     if leader or obstacle:
@@ -96,3 +100,7 @@ def _with_request(
         cause = Reason.WISHED
     # The request may bring back a version that is unused now, so no value may be retired.
     return replace(condition, state=state, reason=reason, message=message, unused=(), cause=cause)
+
+
+# Former names, which are released.
+with_who_begins = with_unstarted_changes

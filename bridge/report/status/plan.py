@@ -9,11 +9,11 @@ from typing import Any
 
 from rich.console import Console
 
-from bridge.decide.preview.forecast import is_change
+from bridge.decide.preview.forecast import is_shown_as_change
 from bridge.encode import markdown, markdown_code
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Action
-from bridge.model.cycle.changes import Change, ChangeKind, Forecast, Move
+from bridge.model.cycle.changes import Change, ChangeKind, Forecast, PlannedMove
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
@@ -25,18 +25,18 @@ from bridge.report.terminal.rows import (
     FAILED,
     HELD,
     ROLLING,
-    Row,
+    TerminalRow,
+    abbreviated_list,
     counted,
-    few,
     print_rows,
-    print_words,
+    print_wrapped,
 )
 
-MANY = 20
+MAX_ROLLS_LISTED = 20
 """Maximum number of rolls that a plan lists individually; more are counted by secret and stack."""
 
 _MINUTE, _HOUR = 60.0, 3600.0
-_LONG = 5 * _MINUTE
+_LONG_ROLLOUT_SECONDS = 5 * _MINUTE
 """The duration from which a plan says how to shorten it."""
 
 _MARKS = {
@@ -50,7 +50,7 @@ _MARKS = {
 # --- sentences ------------------------------------------------------------------------------------
 
 
-def summary(forecast: Forecast) -> str:
+def plan_summary(forecast: Forecast) -> str:
     """Return the counts in words: ``1 to create, 2 to roll, 1 held``."""
     counts = forecast.counts
     labels = {
@@ -65,7 +65,7 @@ def summary(forecast: Forecast) -> str:
     return ", ".join(f"{counts[key]} {label}" for key, label in labels.items() if counts[key])
 
 
-def unverified(forecast: Forecast) -> str:
+def unverified_sentence(forecast: Forecast) -> str:
     """Return a sentence that counts the unverified contents; empty if there are none."""
     count = forecast.counts["unverified"]
     if not count:
@@ -77,7 +77,7 @@ def unverified(forecast: Forecast) -> str:
     )
 
 
-def in_turn(forecast: Forecast, max_in_flight: int) -> str:
+def concurrency_sentence(forecast: Forecast, max_in_flight: int) -> str:
     """Return a sentence on how many services are rolled at once; empty if all are."""
     if forecast.counts["roll"] <= max_in_flight:
         return ""
@@ -85,7 +85,7 @@ def in_turn(forecast: Forecast, max_in_flight: int) -> str:
     return f"At most {at_once} at a time: the next one starts when Swarm has completed an update."
 
 
-def in_waves(forecast: Forecast) -> str:
+def waves_sentence(forecast: Forecast) -> str:
     """Return a sentence on how waves follow one another; empty if there are none."""
     if not any(change.wave for change in forecast.changes):
         return ""
@@ -98,7 +98,7 @@ def _estimate(forecast: Forecast, max_in_flight: int) -> str:
         return ""
     sentence = f"That takes about {_rounded(forecast.duration)}, including the bake"
     is_queued = forecast.counts["roll"] > max_in_flight
-    if is_queued and forecast.duration >= _LONG:
+    if is_queued and forecast.duration >= _LONG_ROLLOUT_SECONDS:
         sentence += "; a higher `rollout.max_in_flight` shortens it"
     return f"{sentence}."
 
@@ -114,18 +114,18 @@ def _rounded(seconds: float) -> str:
 def _remarks(forecast: Forecast, max_in_flight: int) -> list[str]:
     """Return the lines below the counts."""
     lines = (
-        in_waves(forecast),
-        in_turn(forecast, max_in_flight),
+        waves_sentence(forecast),
+        concurrency_sentence(forecast, max_in_flight),
         _estimate(forecast, max_in_flight),
-        unverified(forecast),
+        unverified_sentence(forecast),
     )
     return [line for line in lines if line]
 
 
 def _no_changes_line(forecast: Forecast) -> str:
     """Return the last line of a plan without changes."""
-    if summary(forecast):
-        return f"Nothing to start now: {summary(forecast)}."
+    if plan_summary(forecast):
+        return f"Nothing to start now: {plan_summary(forecast)}."
     if forecast.notices or any(c.state != State.SYNCED for c in forecast.conditions):
         return "No changes."
     secrets = len(forecast.conditions)
@@ -162,19 +162,19 @@ def print_plan(
         print_rows(_bookkeeping_rows(plan), console)
     if not any(forecast.counts.values()):
         if forecast.notices:
-            print_words("", console)
-        print_words(_no_changes_line(forecast), console)
+            print_wrapped("", console)
+        print_wrapped(_no_changes_line(forecast), console)
         return
-    print_words("", console)
+    print_wrapped("", console)
     head = "Plan" if forecast.changes else "Nothing to start now"
-    print_words(f"{head}: {summary(forecast)}.", console, style="bold")
+    print_wrapped(f"{head}: {plan_summary(forecast)}.", console, style="bold")
     for line in _remarks(forecast, max_in_flight):
-        print_words(line, console)
+        print_wrapped(line, console)
 
 
-def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Row]:
+def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[TerminalRow]:
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
-    summed = len(rolls) > MANY and not verbose
+    summed = len(rolls) > MAX_ROLLS_LISTED and not verbose
     for change in changes:
         mark, style = _MARKS[change.kind]
         if change.kind == ChangeKind.ROLL and summed:
@@ -187,12 +187,12 @@ def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Row]:
         if change.wave:
             text += f", wave {change.wave}"
         text += _requester_suffix(change.moves, verbose=verbose)
-        yield Row(mark, change.name, text, style)
+        yield TerminalRow(mark, change.name, text, style)
         if verbose:
-            yield Row(" ", "", f"{change.reason}: {change.why}")
+            yield TerminalRow(" ", "", f"{change.reason}: {change.why}")
 
 
-def _requester_suffix(moves: Sequence[Move], *, verbose: bool) -> str:
+def _requester_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
     """Return who requested a service's moves; the configuration is named only if verbose."""
     shown = [move for move in moves if verbose or move.asked_by != AskedBy.FILE]
     if not shown:
@@ -209,7 +209,7 @@ _REQUESTERS = {
 }
 
 
-def _summed_rows(rolls: Iterable[Change]) -> Iterator[Row]:
+def _summed_rows(rolls: Iterable[Change]) -> Iterator[TerminalRow]:
     """Yield a line for each move that services have in common, with their number in each stack."""
     stacks_by_move: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for change in rolls:
@@ -219,7 +219,7 @@ def _summed_rows(rolls: Iterable[Change]) -> Iterator[Row]:
     mark, style = _MARKS[ChangeKind.ROLL]
     for moves, stacks in stacks_by_move.items():
         listed = ", ".join(f"{name or 'no stack'} {n}" for name, n in stacks.most_common())
-        yield Row(mark, counted(stacks.total(), "service"), f"{moves} ({listed})", style)
+        yield TerminalRow(mark, counted(stacks.total(), "service"), f"{moves} ({listed})", style)
 
 
 def _service_rows(
@@ -227,25 +227,25 @@ def _service_rows(
     forecast: Forecast,
     mark: str = "",
     style: str = "",
-) -> Iterator[Row]:
+) -> Iterator[TerminalRow]:
     """Yield a row for each service, followed by the remedy if the service is degraded."""
     conditions = {condition.name: condition for condition in forecast.conditions}
     for secret, service in services:
         text = f"{secret}: {service.reason}: {service.message}".rstrip(": ")
-        yield Row(mark, service.name, text, style)
+        yield TerminalRow(mark, service.name, text, style)
         if service.state != State.DEGRADED or secret not in conditions:
             continue
         if to_do := next_step(conditions[secret], service=service.name):
-            yield Row(" ", "", f"To do: {to_do}")
+            yield TerminalRow(" ", "", f"To do: {to_do}")
 
 
-def _waiting_rows(forecast: Forecast) -> Iterator[Row]:
+def _waiting_rows(forecast: Forecast) -> Iterator[TerminalRow]:
     for condition in forecast.waiting:
         text = f"{condition.reason}: {condition.message}".rstrip(": ")
-        yield Row("…", condition.name, text)
+        yield TerminalRow("…", condition.name, text)
 
 
-def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[Row]:
+def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[TerminalRow]:
     """Yield a row for each hold; unless verbose, secrets with the same cause share one."""
     holds_by_cause: dict[tuple[str, ...], list[Hold]] = {}
     for hold in forecast.holds:
@@ -254,13 +254,13 @@ def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[Row]:
     yield from _with_steps(holds_by_cause.values(), forecast, "!", HELD)
 
 
-def _notice_rows(forecast: Forecast) -> Iterator[Row]:
+def _notice_rows(forecast: Forecast) -> Iterator[TerminalRow]:
     return _with_steps(([notice] for notice in forecast.notices), forecast, "i")
 
 
 def _with_steps(
     groups: Iterable[Sequence[Hold]], forecast: Forecast, mark: str, style: str = ""
-) -> Iterator[Row]:
+) -> Iterator[TerminalRow]:
     """Yield a row for each group of holds, followed by its steps unless they were given before."""
     conditions = {condition.name: condition for condition in forecast.conditions}
     given = {""}
@@ -274,25 +274,27 @@ def _with_steps(
             to_do = next_step(condition, name=name, service=hold.service, cause=cause)
         if to_do not in given and not hold.waits:
             given.add(to_do)
-            yield Row(" ", "", f"To do: {to_do}")
+            yield TerminalRow(" ", "", f"To do: {to_do}")
 
 
-def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> Row:
+def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> TerminalRow:
     """Return the row of one hold, or of several on secrets with the same cause."""
     hold, names = holds[0], [hold.secret for hold in holds]
     text = f"{hold.reason}: {hold.message}"
     if len(holds) > 1:
-        return Row(mark, counted(len(names), "secret"), f"{text} ({few(names)})", style)
+        return TerminalRow(
+            mark, counted(len(names), "secret"), f"{text} ({abbreviated_list(names)})", style
+        )
     if hold.service:
-        return Row(mark, hold.service, f"{hold.secret}: {text}", style)
-    return Row(mark, hold.secret or "all secrets", text, style)
+        return TerminalRow(mark, hold.service, f"{hold.secret}: {text}", style)
+    return TerminalRow(mark, hold.secret or "all secrets", text, style)
 
 
-def _bookkeeping_rows(plan: Plan) -> Iterator[Row]:
+def _bookkeeping_rows(plan: Plan) -> Iterator[TerminalRow]:
     """Yield a row for each of the bridge's internal actions, which no service notices."""
     for action in _actions(plan):
-        if not is_change(action):
-            yield Row(".", action.summary, f"{action.reason}", "dim")
+        if not is_shown_as_change(action):
+            yield TerminalRow(".", action.summary, f"{action.reason}", "dim")
 
 
 def _actions(plan: Plan) -> Iterator[Action]:
@@ -304,7 +306,7 @@ def _actions(plan: Plan) -> Iterator[Action]:
 
 def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     """Return the plan for a comment on a merge request."""
-    lines = [f"### vault-bridge plan: {summary(forecast) or 'no changes'}", ""]
+    lines = [f"### vault-bridge plan: {plan_summary(forecast) or 'no changes'}", ""]
     if forecast.changes:
         lines += [*_markdown_table(forecast.changes), ""]
     for title, rows in (
@@ -322,7 +324,7 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     return "\n".join(lines).rstrip("\n") + "\n"
 
 
-def _markdown_item(row: Row) -> str:
+def _markdown_item(row: TerminalRow) -> str:
     if not row.name:
         return f"  - {markdown(row.words)}"  # the next step
     return f"- {markdown_code(row.name)}: {markdown(row.words)}"
@@ -330,8 +332,8 @@ def _markdown_item(row: Row) -> str:
 
 def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
-    summed: list[tuple[Row, str]] = []
-    if len(rolls) > MANY:
+    summed: list[tuple[TerminalRow, str]] = []
+    if len(rolls) > MAX_ROLLS_LISTED:
         changes = [change for change in changes if change.kind != ChangeKind.ROLL]
         by_reason = grouped((change.reason, change) for change in rolls)
         summed = [(row, why) for why, group in by_reason.items() for row in _summed_rows(group)]
@@ -400,3 +402,10 @@ def _cause_json(
     secret: str, service: str, cause: Hold | Condition | ServiceCondition
 ) -> dict[str, Any]:
     return {"secret": secret, "service": service, "reason": cause.reason, "message": cause.message}
+
+
+# Former names, which are released.
+summary = plan_summary
+unverified = unverified_sentence
+in_turn = concurrency_sentence
+in_waves = waves_sentence

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.model.stored.vault_requests import RequestResult
-from bridge.model.text.times import largest_unit, moment
+from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.report.vault_status.requests import RequestsStatus, answer_line
 
-RECENT = 86400.0
+ANSWER_SHOWN_SECONDS = 86400.0
 """Seconds for which the table shows an answer."""
 
-MOST_SHOWN = 3
+MAX_ANSWERS_SHOWN = 3
 """Answers that are shown whatever their result; earlier ones only if they are not ``done``."""
 
 
@@ -21,12 +21,19 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
         return
     if status.message:
         yield f"Requests in Vault are not read: {status.message}"
-    recent = [answer for answer in status.answers if now - moment(answer.at) < RECENT]
+    recent = [
+        answer for answer in status.answers if now - parse_seconds(answer.at) < ANSWER_SHOWN_SECONDS
+    ]
     if name:
         recent = [answer for answer in recent if {"", name} & _secrets_in(answer.request)]
-    undone = [answer for answer in recent[MOST_SHOWN:] if answer.result != RequestResult.DONE]
-    for answer in reversed(recent[:MOST_SHOWN] + undone):
-        yield f"In Vault, {largest_unit(now - moment(answer.at))} ago: {answer_line(answer)}"
+    undone = [
+        answer for answer in recent[MAX_ANSWERS_SHOWN:] if answer.result != RequestResult.DONE
+    ]
+    for answer in reversed(recent[:MAX_ANSWERS_SHOWN] + undone):
+        yield (
+            f"In Vault, {rounded_duration_text(now - parse_seconds(answer.at))} ago: "
+            f"{answer_line(answer)}"
+        )
 
 
 def _secrets_in(request: str) -> set[str]:

@@ -12,19 +12,28 @@ from rich.table import Table
 from rich.text import Text
 
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
-from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.swarm.view import grouped
-from bridge.model.text.times import largest_unit, timestamp
-from bridge.model.versions.source import BY_HAND, Ending
+from bridge.model.text.times import rounded_duration_text, timestamp
+from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
     next_step,
     step_for_unchecked,
     without_lease_ids,
 )
-from bridge.report.status.messages import overview_lines
-from bridge.report.status.messages import words_of as words_of  # noqa: PLC0414 - released here
-from bridge.report.terminal.rows import FAILED, HELD, OF_STATE, few, print_table, print_words
+from bridge.report.status.messages import (
+    message_and_step_lines,
+    overview_lines,
+)
+from bridge.report.terminal.rows import (
+    FAILED,
+    HELD,
+    STYLE_BY_STATE,
+    abbreviated_list,
+    print_table,
+    print_wrapped,
+)
 
 
 def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
@@ -44,7 +53,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "unused_names": [name.short for name in condition.unused_names],
                 "created": _time(condition.created),
                 "failing": list(condition.failing_services),
-                "cause": condition.innermost,
+                "cause": condition.root_reason,
                 "to_do": _to_do(condition),
                 "stale_deploy": _stale_deploy(condition),
                 "unchecked": condition.unchecked,
@@ -93,7 +102,7 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
     """Return the state of a generation, without the id of its lease and without its accessor."""
     return {
         "version": lease.version,
-        "kind": str(lease.ending),
+        "kind": str(lease.invalidated_by),
         **({"serial": lease.serial} if lease.serial else {}),
         "role": lease.role,
         "user": lease.user or None,
@@ -152,18 +161,18 @@ def print_status(
     lines += _outage_lines(conditions, holds, now)
     for condition in shown:
         if condition.state != State.ROLLING:  # a rotation has its one line already
-            lines += lease_words(condition, now)
+            lines += lease_lines(condition, now)
     lines += unchecked_lines(conditions)
     lines += still_needed_lines(conditions)
     lines += _overdue_and_unused_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
-        print_words(line, console)
+        print_wrapped(line, console)
 
 
 def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
     """Yield why ``precheck`` does not watch credentials, and the step of those without another."""
     for why, alike in grouped((c.unchecked, c) for c in conditions if c.unchecked).items():
-        yield f"{few([condition.name for condition in alike])}: {why.message}"
+        yield f"{abbreviated_list([condition.name for condition in alike])}: {why.message}"
         idle = [c for c in alike if c.state == State.SYNCED and not next_step(c)]
         if idle and (step := step_for_unchecked(idle[0], name="NAME" if alike[1:] else "")):
             yield f"  To do: {step}"
@@ -176,7 +185,7 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
     unused = [_unused_text(c) for c in conditions if c.unused or c.unused_names]
     if unused:
-        names = few(unused, rest=" (`status --json` lists all as `unused`)")
+        names = abbreviated_list(unused, rest=" (`status --json` lists all as `unused`)")
         yield f"Unused: {names}. You can revoke these values, except fields that did not change."
 
 
@@ -184,13 +193,13 @@ def still_needed_lines(conditions: Iterable[Condition]) -> Iterator[str]:
     """Yield a warning against revoking the former values of rotations that are not finished."""
     if names := [_full_name(c, name) for c in conditions for name in _still_needed(c)]:
         pronoun = "them" if names[1:] else "it"
-        yield f"Do not revoke {few(names)} yet. Services may still need {pronoun}."
+        yield f"Do not revoke {abbreviated_list(names)} yet. Services may still need {pronoun}."
 
 
 def _still_needed(condition: Condition) -> list[VersionName]:
     if condition.state == State.SYNCED or not condition.services:
         return []
-    if condition.leases or condition.lost:
+    if condition.leases or condition.has_lost_credential:
         return []  # the bridge revokes these itself
     newest = condition.vault_version or max(condition.versions, default=None)
     kept = condition.version_names or map(VersionName, condition.versions)
@@ -232,27 +241,31 @@ def _outage_lines(
     conditions: Iterable[Condition], holds: Iterable[Hold], now: float
 ) -> Iterator[str]:
     """Yield the lease that expires first, and the next read, if Vault is unavailable."""
-    sentence = first_end(conditions, now)
+    sentence = first_expiry_sentence(conditions, now)
     reasons = {*(condition.reason for condition in conditions), *(hold.reason for hold in holds)}
-    if sentence and reasons & VAULT_AWAY:
+    if sentence and reasons & VAULT_UNAVAILABLE:
         yield sentence
     if next_reads := [hold.next_read for hold in holds if hold.next_read]:
         yield f"The bridge asks Vault again at {timestamp(min(next_reads))}."
 
 
-_EXPIRY_TITLES = {Ending.LEASE: "LEASE TTL", Ending.ROTATION: "ROTATES", Ending.EXPIRY: "EXPIRES"}
+_EXPIRY_TITLES = {
+    InvalidatedBy.LEASE: "LEASE TTL",
+    InvalidatedBy.ROTATION: "ROTATES",
+    InvalidatedBy.EXPIRY: "EXPIRES",
+}
 """Title of the expiry column, if all credentials become invalid in the same way."""
 
 _EXPIRY_PHRASES = {
-    Ending.LEASE: "lease expires in {} unless renewed",
-    Ending.ROTATION: "Vault rotates it in {}",
-    Ending.EXPIRY: "certificate expires in {}",
+    InvalidatedBy.LEASE: "lease expires in {} unless renewed",
+    InvalidatedBy.ROTATION: "Vault rotates it in {}",
+    InvalidatedBy.EXPIRY: "certificate expires in {}",
 }
 
 _BEFORE_EXPIRY = {
-    Ending.LEASE: "ahead of its maximum TTL",
-    Ending.ROTATION: "before Vault rotates this one",
-    Ending.EXPIRY: "before this one expires",
+    InvalidatedBy.LEASE: "ahead of its maximum TTL",
+    InvalidatedBy.ROTATION: "before Vault rotates this one",
+    InvalidatedBy.EXPIRY: "before this one expires",
 }
 
 
@@ -260,7 +273,7 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
     """Return the table. It has a column for leases only if there are any."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     table.add_column("SECRET", overflow="fold")
-    endings = {lease.ending for condition in conditions for lease in condition.leases}
+    endings = {lease.invalidated_by for condition in conditions for lease in condition.leases}
     expiry_title = _EXPIRY_TITLES[min(endings)] if len(endings) == 1 else "TTL"
     titles = ["VAULT", "RUNNING", "STATE", "REASON", "TASKS", "CHANGED"]
     titles += [
@@ -278,10 +291,10 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
                 Text(f"  {service.name}"),
                 "",
                 _running_cell(service.shown_version, service.version),
-                state_of(service),
+                state_cell(service),
                 service.reason,
-                tasks_of(service),
-                age(service.changed, now),
+                task_count_text(service),
+                age_text(service.changed, now),
             )
     return table
 
@@ -297,19 +310,19 @@ def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[
         _state(condition.state) + (", unchecked" if condition.unchecked else ""),
         condition.reason,
         "",
-        age(condition.changed, now),
+        age_text(condition.changed, now),
         *([_lease_left(condition, now)] if leased else []),
-        Text(age(condition.created, now), style=HELD if condition.overdue else ""),
+        Text(age_text(condition.created, now), style=HELD if condition.overdue else ""),
         *([kept, _time(condition.created) or "-"] if wide else []),
     ]
 
 
 def _running_cell(name: str, number: int | None) -> str:
     """Mark a value that Vault lacks, or ``key_v2`` would pass for the ``v2`` beside it."""
-    return f"{name} (hand-made)" if number == BY_HAND else name
+    return f"{name} (hand-made)" if number == HAND_MADE_VERSION else name
 
 
-def tasks_of(service: ServiceCondition) -> str:
+def task_count_text(service: ServiceCondition) -> str:
     """Return how many of the desired tasks run, as Docker writes it: ``2/3``."""
     return "{}/{}".format(*service.tasks) if service.tasks else "-"
 
@@ -317,12 +330,12 @@ def tasks_of(service: ServiceCondition) -> str:
 def _lease_left(condition: Condition, now: float) -> str:
     """Return how long the credential of the running version remains valid if nobody renews it."""
     lease = condition.running_lease
-    if lease is None or lease.expires is None or condition.lost:
+    if lease is None or lease.expires is None or condition.has_lost_credential:
         return "-"
-    return largest_unit(lease.expires - now)
+    return rounded_duration_text(lease.expires - now)
 
 
-def lease_words(condition: Condition, now: float, *, limits: bool = False) -> list[str]:
+def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> list[str]:
     """Return a line for each generation: its user, its earliest expiry and its next step.
 
     Args:
@@ -332,33 +345,35 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
     for lease in condition.leases:
         parts = _credential_names(lease)
         if lease.expires is not None and lease.expires > now:
-            parts.append(_expiry_phrase(lease).format(largest_unit(lease.expires - now)))
+            parts.append(_expiry_phrase(lease).format(rounded_duration_text(lease.expires - now)))
         step = f"{', '.join(parts)}. Next, {lease.next}" if parts else lease.next
         if lease.next_at is not None and lease.next_at != lease.expires:
-            step += f" in {largest_unit(lease.next_at - now)}"
-        if cause := cause_of_step(lease):
+            step += f" in {rounded_duration_text(lease.next_at - now)}"
+        if cause := lease_step_reason(lease):
             step += f" ({cause})"
         name = condition.name_of(lease.version)
         lines.append(f"{condition.name} {name.short}: {step}")
         if limits:
-            lines += [f"  {text} in {largest_unit(at - now)}" for text, at in other_limits(lease)]
+            lines += [
+                f"  {text} in {rounded_duration_text(at - now)}" for text, at in other_limits(lease)
+            ]
     return lines
 
 
 def _expiry_phrase(lease: LeaseCondition) -> str:
-    if lease.retiring and lease.ending == Ending.LEASE:
+    if lease.retiring and lease.invalidated_by == InvalidatedBy.LEASE:
         return "retired by the bridge, so its lease ends in {} as planned"
-    return _EXPIRY_PHRASES[lease.ending]
+    return _EXPIRY_PHRASES[lease.invalidated_by]
 
 
-def cause_of_step(lease: LeaseCondition) -> str:
+def lease_step_reason(lease: LeaseCondition) -> str:
     """Return why a generation's next step is due, without naming a second expiry."""
     by_expiry = lease.by_expiry
     if by_expiry is None:  # a program has built the condition
         by_expiry = bool(lease.because and lease.hard_end and lease.next_at)
     if not by_expiry:
         return lease.because
-    return _BEFORE_EXPIRY[lease.ending]
+    return _BEFORE_EXPIRY[lease.invalidated_by]
 
 
 def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
@@ -366,7 +381,7 @@ def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
     limits: list[tuple[str, float]] = []
     if lease.retiring:
         return limits  # they matter only to a lease that is renewed
-    if lease.ending == Ending.LEASE and lease.hard_end is not None:
+    if lease.invalidated_by == InvalidatedBy.LEASE and lease.hard_end is not None:
         limits.append(("it reaches its maximum TTL", lease.hard_end))
     if lease.custody_ends is not None:
         limits.append(("unless renewed, its custody token expires", lease.custody_ends))
@@ -381,22 +396,22 @@ def _credential_names(lease: LeaseCondition) -> list[str]:
 
 
 def _state(state: State) -> Text:
-    return Text(state, style=OF_STATE[state])
+    return Text(state, style=STYLE_BY_STATE[state])
 
 
-def state_of(service: ServiceCondition) -> Text:
+def state_cell(service: ServiceCondition) -> Text:
     """Return a service's state as a cell of a table."""
     if service.shown_state != service.state:
         return Text(service.shown_state, style=FAILED if service.failure else HELD)
     return _state(service.state)
 
 
-def age(created: float | None, now: float) -> str:
+def age_text(created: float | None, now: float) -> str:
     """Return the time since ``created``, in its largest unit."""
-    return "-" if created is None else largest_unit(now - created)
+    return "-" if created is None else rounded_duration_text(now - created)
 
 
-def first_end(conditions: Iterable[Condition], now: float) -> str:
+def first_expiry_sentence(conditions: Iterable[Condition], now: float) -> str:
     """Return a sentence naming the lease in use that expires first; empty without any."""
     conditions = tuple(conditions)
     leases = (condition.running_lease for condition in conditions)
@@ -415,8 +430,18 @@ def first_end(conditions: Iterable[Condition], now: float) -> str:
     if not name:
         return ""
     when = (
-        f"expires in {largest_unit(at - now)}"
+        f"expires in {rounded_duration_text(at - now)}"
         if at > now
-        else f"expired {largest_unit(now - at)} ago"
+        else f"expired {rounded_duration_text(now - at)} ago"
     )
     return f"No lease is renewed meanwhile: the first, of {name}, {when}, at {timestamp(at)}."
+
+
+# Former names, which are released.
+words_of = message_and_step_lines
+tasks_of = task_count_text
+lease_words = lease_lines
+cause_of_step = lease_step_reason
+state_of = state_cell
+age = age_text
+first_end = first_expiry_sentence

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from rich.cells import cell_len
 from rich.text import Text
 
-from bridge.report.terminal.progress import LiveProgress, Roll
-from bridge.report.terminal.rows import DONE, FAILED, ROLLING, counted, few
+from bridge.report.terminal.progress import LiveProgress, RollProgress
+from bridge.report.terminal.rows import DONE, FAILED, ROLLING, abbreviated_list, counted
 
 _NARROWEST, _WIDEST = 8, 40
 """Smallest and largest width of the services' names."""
@@ -53,7 +53,9 @@ def _waiting_lines(progress: LiveProgress) -> Iterator[str]:
     yield from progress.waits
     if progress.turns:
         verb = "waits for its turn" if len(progress.turns) == 1 else "wait for their turn"
-        yield f"{counted(len(progress.turns), 'service')} {verb}: {few(progress.turns)}"
+        yield (
+            f"{counted(len(progress.turns), 'service')} {verb}: {abbreviated_list(progress.turns)}"
+        )
 
 
 def name_width(progress: LiveProgress, width: int) -> int:
@@ -61,7 +63,7 @@ def name_width(progress: LiveProgress, width: int) -> int:
     return max(_NARROWEST, min(progress.widest, _WIDEST, width // 3))
 
 
-def roll_line(roll: Roll, now: float, names: int, tasks: int = 0) -> Text:
+def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Text:
     """Return the line of one roll. The most important comes first, since the line may be cut.
 
     Args:
@@ -91,7 +93,7 @@ def _fit_name(name: str, width: int) -> str:
     return f"{name[: width - 1 - tail]}…{name[-tail:]}"
 
 
-def _task_counts(roll: Roll) -> str:
+def _task_counts(roll: RollProgress) -> str:
     counts = {"old": roll.old, "ending": roll.ending, "failed": roll.failed}
     others = [f"{count} {label}" for label, count in counts.items() if count]
     others += ["baking"] if roll.bakes else []

@@ -17,11 +17,11 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.report.terminal.rows import few
+from bridge.report.terminal.rows import abbreviated_list
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Roll:
+class RollProgress:
     """The roll of one service.
 
     Attributes:
@@ -72,10 +72,10 @@ class LiveProgress:
         mirrored: Ids of the versions in the swarm; None before the first read.
     """
 
-    rolls: Mapping[str, Roll] = field(default_factory=dict)
+    rolls: Mapping[str, RollProgress] = field(default_factory=dict)
     turns: tuple[str, ...] = ()
     waits: tuple[str, ...] = ()
-    ended: tuple[Roll, ...] = ()
+    ended: tuple[RollProgress, ...] = ()
     created: tuple[str, ...] = ()
     leader: str = ""
     trouble: str = ""
@@ -83,7 +83,7 @@ class LiveProgress:
     mirrored: frozenset[str] | None = None
 
 
-def follow(
+def updated_progress(
     before: LiveProgress, report: CycleReport, instance: str, only: str = ""
 ) -> LiveProgress:
     """Return the progress after one more cycle.
@@ -94,8 +94,8 @@ def follow(
         only: Name of the one secret that is watched; empty for all.
     """
     if report.world is None or report.plan is None:
-        leader, trouble = report.leader, report.trouble
-        return replace(before, ended=(), created=(), leader=leader, trouble=trouble)
+        leader, error = report.leader, report.trouble
+        return replace(before, ended=(), created=(), leader=leader, trouble=error)
     plan, swarm = report.plan, report.world.swarm
     conditions = [c for c in plan.conditions if only in ("", c.name)]
     services = _by_service(conditions)
@@ -103,7 +103,7 @@ def follow(
     turns, waits = _queued_services(services, rolls), _other_waits(conditions, rolls)
     if not (rolls or turns or waits) and plan.rolling:
         waits = tuple(_retirement_lines(conditions))
-    mirrored = {m.id: m for c in conditions for m in swarm.mirrors_of(instance, c.name)}
+    mirrored = {m.id: m for c in conditions for m in swarm.versions_of(instance, c.name)}
     return LiveProgress(
         rolls=rolls,
         turns=turns,
@@ -145,14 +145,14 @@ def _by_service(conditions: Collection[Condition]) -> _Conditions:
 
 
 def _rolls(
-    services: _Conditions, swarm: SwarmView, instance: str, before: Mapping[str, Roll]
-) -> dict[str, Roll]:
+    services: _Conditions, swarm: SwarmView, instance: str, before: Mapping[str, RollProgress]
+) -> dict[str, RollProgress]:
     """Return the current rolls, by the name of the service.
 
     The record of a failed roll stays open until the service was rolled back. So both are one line,
     which counts from the beginning.
     """
-    rolls: dict[str, Roll] = {}
+    rolls: dict[str, RollProgress] = {}
     for name, conditions in services.items():
         service, condition = swarm.service_by_name.get(name), _most_relevant(conditions)
         begun = (
@@ -173,26 +173,27 @@ def _target_versions(
 
     Records of secrets that are no longer in the configuration stay open, and are ignored.
     """
-    begun = [m for m in swarm.rolling_to(instance, service.id) if m.secret in secrets]
+    begun = [m for m in swarm.versions_rolling_to(instance, service.id) if m.secret in secrets]
     return [version for version in begun if version.id in service.secret_ids] or begun
 
 
 def _roll(
     service: Service, condition: ServiceCondition, begun: list[SecretVersion], swarm: SwarmView
-) -> Roll:
+) -> RollProgress:
     targets = frozenset(version.id for version in begun)
     service_tasks = swarm.tasks_by_service.get(service.id, ())
     tasks = progress_of(
         service, service_tasks, targets, expected=swarm.history_of(service).expected
     )
     moves = [
-        VersionHistory(m).move(service.id, swarm.mirrors_of(m.instance, m.secret)) for m in begun
+        VersionHistory(m).describe_rollout(service.id, swarm.versions_of(m.instance, m.secret))
+        for m in begun
     ]
     # Tasks that failed before the previous update belong to an earlier roll.
     since = max(move.previous_update for move in moves)
     failed = [task for task in service_tasks if task.id in tasks.failed and task.seen >= since]
     is_rollback = any(move.failed for move in moves)
-    return Roll(
+    return RollProgress(
         service=service.name,
         move=", ".join(move.text for move in moves),
         began=max(move.started for move in moves),
@@ -234,17 +235,17 @@ def _note(condition: ServiceCondition, *, is_rollback: bool) -> str:
 
 
 def _finished_rolls(
-    before: Mapping[str, Roll],
-    rolls: Mapping[str, Roll],
+    before: Mapping[str, RollProgress],
+    rolls: Mapping[str, RollProgress],
     services: _Conditions,
     swarm: SwarmView,
     now: float,
-) -> Iterator[Roll]:
+) -> Iterator[RollProgress]:
     """Yield the rolls that have finished since the previous cycle."""
     for name, roll in before.items():
         service, current = swarm.service_by_name.get(name), rolls.get(name)
         done = service is not None and all(
-            (version := swarm.mirror_by_id.get(target)) and version.rolled(service.id)
+            (version := swarm.version_by_id.get(target)) and version.finished_rollout_to(service.id)
             for target in roll.targets
         )
         if current and (current.targets == roll.targets or not done):
@@ -296,7 +297,7 @@ def _retirement_lines(conditions: Collection[Condition]) -> Iterator[str]:
                 yield f"{condition.name}: former credential v{lease.version}: {lease.next}"
 
 
-def left_over(progress: LiveProgress, why: str, *, planned: bool = False) -> str:
+def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool = False) -> str:
     """Return a message on what continues after the command exits, and how to resume.
 
     Args:
@@ -310,13 +311,20 @@ def left_over(progress: LiveProgress, why: str, *, planned: bool = False) -> str
     sentences = [why]
     if progress.rolls:
         sentences.append(
-            f"Swarm completes the update of {few(progress.rolls)}; if that fails, the next `sync`"
+            f"Swarm completes the update of {abbreviated_list(progress.rolls)}; if that fails, "
+            "the next `sync`"
             " or `run` rolls it back."
         )
     if progress.turns:
         verb = "keeps its" if len(progress.turns) == 1 else "keep their"
-        sentences.append(f"{few(progress.turns)} {verb} former version until then.")
+        sentences.append(f"{abbreviated_list(progress.turns)} {verb} former version until then.")
     next_step = "`vault-bridge sync` continues."
     if planned:  # a plain `sync` would also apply changes that nobody reviewed
         next_step = "Make a new plan for the rest: `vault-bridge plan --out FILE`."
     return " ".join([*sentences, next_step])
+
+
+# Former names, which are released.
+Roll = RollProgress
+follow = updated_progress
+left_over = unfinished_work_message

@@ -29,16 +29,21 @@ ROLLING = "#000000 on cyan"
 HELD = "#000000 on yellow"
 FAILED = "bold reverse red"
 
-OF_STATE = {State.SYNCED: "", State.ROLLING: ROLLING, State.HELD: HELD, State.DEGRADED: FAILED}
+STYLE_BY_STATE = {
+    State.SYNCED: "",
+    State.ROLLING: ROLLING,
+    State.HELD: HELD,
+    State.DEGRADED: FAILED,
+}
 """Style by state. A synced secret has no colour, so that the others stand out."""
 
 
-_WIDEST = 40
+_MAX_NAME_WIDTH = 40
 """Largest width of the column with names."""
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class TerminalRow:
     """One line.
 
     Attributes:
@@ -52,13 +57,13 @@ class Row:
     style: str = ""
 
 
-def print_rows(rows: Iterable[Row], console: Console) -> None:
+def print_rows(rows: Iterable[TerminalRow], console: Console) -> None:
     """Print one line for each row; without a terminal, lines are neither wrapped nor cut."""
-    rows = [Row(r.mark, encode.line(r.name), encode.line(r.words), r.style) for r in rows]
+    rows = [TerminalRow(r.mark, encode.line(r.name), encode.line(r.words), r.style) for r in rows]
     if not rows:
         return
-    width = max(len(row.name) for row in rows if len(row.name) <= _WIDEST or row is rows[0])
-    width = min(width, _WIDEST)
+    width = max(len(row.name) for row in rows if len(row.name) <= _MAX_NAME_WIDTH or row is rows[0])
+    width = min(width, _MAX_NAME_WIDTH)
     if not console.is_terminal:
         for row in rows:
             line = f"  {row.mark} {row.name:<{width}}  {row.words}"
@@ -66,7 +71,7 @@ def print_rows(rows: Iterable[Row], console: Console) -> None:
         return
     table = Table.grid()
     table.add_column(no_wrap=True)
-    table.add_column(overflow="fold", max_width=_WIDEST)
+    table.add_column(overflow="fold", max_width=_MAX_NAME_WIDTH)
     table.add_column(overflow="fold")
     for row in rows:
         mark = Text.assemble("  ", (row.mark, row.style), " ")
@@ -126,7 +131,7 @@ _UNLIMITED_WIDTH = 10_000
 """More columns than any table needs."""
 
 
-def print_words(text: str, console: Console, *, style: str = "") -> None:
+def print_wrapped(text: str, console: Console, *, style: str = "") -> None:
     """Print a line of text. On a terminal it is wrapped between words, but never within a command.
 
     Further lines are indented a bit more than the first. Without a terminal, the line is not
@@ -159,7 +164,7 @@ _MIN_WIDTH = 20
 """Smallest width at which wrapped text is still readable."""
 
 
-def top_of(text: str, width: int, height: int) -> str:
+def first_lines_that_fit(text: str, width: int, height: int) -> str:
     """Return the first lines of a text that fit on a terminal, and the number of the others.
 
     Args:
@@ -180,16 +185,23 @@ def counted(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
-def few(names: Collection[str], between: str = ", ", *, rest: str = "") -> str:
+def abbreviated_list(names: Collection[str], between: str = ", ", *, rest: str = "") -> str:
     """Return names for a sentence; if there are many, only the first ones and a count.
 
     Args:
         rest: Text after the count, which says where to find the others.
     """
-    shown = list(names)[:_FEW]
+    shown = list(names)[:_MAX_NAMES]
     hidden = len(names) - len(shown)
     return between.join(shown) + (f" and {hidden} more{rest}" if hidden else "")
 
 
-_FEW = 5
+_MAX_NAMES = 5
 """Maximum number of names in a sentence."""
+
+
+# Former names, which are released.
+Row = TerminalRow
+print_words = print_wrapped
+top_of = first_lines_that_fit
+few = abbreviated_list

@@ -6,8 +6,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from bridge import encode
-from bridge.decide.commands.vault_requests import FIELDS
-from bridge.decide.status.advice import next_steps, one_after_another, steps_for_unchecked
+from bridge.decide.commands.vault_requests import FIELDS_BY_COMMAND
+from bridge.decide.status.advice import advice_steps_for, join_steps, steps_for_unchecked
+from bridge.model.advice.sentences import linked_sentences, operator_sentence, step_sentence
 from bridge.model.advice.step import (
     Command,
     ReplaceIssuer,
@@ -18,19 +19,18 @@ from bridge.model.advice.step import (
     Wait,
     Write,
 )
-from bridge.model.advice.traits import Trait, traits_of
-from bridge.model.advice.words import for_operators, linked, sentence
+from bridge.model.advice.traits import SourceTrait, traits_of
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import Family, Owner, Reason, State
+from bridge.model.reasons import Owner, Reason, ReasonFamily, State
 from bridge.model.versions.source import Source
-from bridge.report.next_step import only_affected, with_deadline
-from bridge.report.vault_status.explanation import ASK
+from bridge.report.next_step import sole_affected_service, with_deadline
+from bridge.report.vault_status.explanation import ASK_OPERATORS
 from bridge.sources.pki.source import PkiRole
 
-_PIPELINE = "run the pipeline again"
-_OTHERS = {
+_RERUN_PIPELINE = "run the pipeline again"
+_OWNER_NAMES = {
     Owner.VAULT: "Vault's administrators and the swarm's operators",
     Owner.SERVICE: "the swarm's operators",
     Owner.BRIDGE: "the swarm's operators",
@@ -39,7 +39,7 @@ _OTHERS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Requests:
+class RequestPath:
     """The place at which readers write requests to an instance.
 
     Attributes:
@@ -75,14 +75,14 @@ def to_do(
     good: int | None,
     *,
     holds: Collection[Reason] = (),
-    requests: Requests | None = None,
+    requests: RequestPath | None = None,
 ) -> str:
     """Return the next step, and the holds that it must then pass; empty if there is none."""
-    return VaultReader(condition, secret, good, requests).advice(holds).to_do
+    return VaultUserAdviser(condition, secret, good, requests).advice(holds).to_do
 
 
 @dataclass(frozen=True, slots=True)
-class VaultReader:
+class VaultUserAdviser:
     """The means that a reader in Vault has for one secret.
 
     Attributes:
@@ -93,7 +93,7 @@ class VaultReader:
     condition: Condition
     secret: DesiredSecret | None = None
     good: int | None = None
-    requests: Requests | None = None
+    requests: RequestPath | None = None
 
     def advice(self, holds: Collection[Reason] = (), awaited: Iterable[Steps] = ()) -> Advice:
         """Return the advice on the secret's most pressing problem.
@@ -103,22 +103,24 @@ class VaultReader:
             awaited: The steps for each obstacle of its rotation that is no hold.
         """
         condition = self.condition
-        gates = [reason for reason in Reason if reason in holds and reason.family == Family.GATE]
+        gates = [
+            reason for reason in Reason if reason in holds and reason.family == ReasonFamily.GATE
+        ]
         cause = _cause_of_steps(condition, gates)
-        steps = next_steps(condition, cause, gates=gates) if cause else ()
+        steps = advice_steps_for(condition, cause, gates=gates) if cause else ()
         # The steps for a hold or a failure come first; those for a mere warning come last.
         is_stuck = bool(steps) and condition.state in (State.HELD, State.DEGRADED)
         # Every job and missing service is an obstacle, so those steps include the cause's own.
         is_obstacle = cause in (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
-        if (is_obstacle or not is_stuck) and (obstacle_steps := one_after_another(awaited)):
-            is_warned = cause is not None and cause.family == Family.DEPLOY
+        if (is_obstacle or not is_stuck) and (obstacle_steps := join_steps(awaited)):
+            is_warned = cause is not None and cause.family == ReasonFamily.DEPLOY
             warning_steps = steps if is_warned else ()
-            return self.worded(one_after_another((obstacle_steps, warning_steps)), None)
+            return self.advice_from_steps(join_steps((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
-            return self.worded(steps_for_unchecked(condition), None)
-        return self.worded(steps, cause)
+            return self.advice_from_steps(steps_for_unchecked(condition), None)
+        return self.advice_from_steps(steps, cause)
 
-    def worded(self, steps: Steps, cause: Reason | None = None) -> Advice:
+    def advice_from_steps(self, steps: Steps, cause: Reason | None = None) -> Advice:
         """Return steps as advice, each addressed to those who can take it."""
         condition = self.condition
         if cause and cause.owner == Owner.WRITER:
@@ -126,16 +128,18 @@ class VaultReader:
             steps = tuple(step for step in steps if not _only_shows(step))
         if not steps:
             return Advice()
-        service = only_affected(condition, cause) if cause else ""
+        service = sole_affected_service(condition, cause) if cause else ""
         addressed = ""
 
         def sentence_of(step: Step) -> str:
             nonlocal addressed
-            before, addressed = addressed, self._others_for(step)
-            text = self._own_sentence(step) or for_operators(step, condition.name, service)
+            before, addressed = addressed, self._who_must_act(step)
+            text = self._sentence_with_vault_command(step) or operator_sentence(
+                step, condition.name, service
+            )
             return f"ask {addressed} to {text}" if addressed not in ("", before) else text
 
-        *lines, last = linked(steps, sentence_of)
+        *lines, last = linked_sentences(steps, sentence_of)
         lines.append(with_deadline(last, condition))
         if cause and _endangers_former_value(cause, condition):
             lines.append("Do not revoke the former value")
@@ -144,23 +148,25 @@ class VaultReader:
         return Advice(". ".join(lines), brief, tuple(lines))
 
     def _in_brief(self, step: Step) -> str:
-        if self._others_for(step):
+        if self._who_must_act(step):
             is_in_vault = step.by == Owner.VAULT
             return "ask Vault's administrators" if is_in_vault else "ask the swarm's operators"
         if isinstance(step.action, Wait):
             return "wait"
-        return _PIPELINE if self._is_for_pipeline(step) else step.text
+        return _RERUN_PIPELINE if self._is_for_pipeline(step) else step.text
 
-    def _others_for(self, step: Step) -> str:
+    def _who_must_act(self, step: Step) -> str:
         """Return who must take a step; empty if the reader can."""
-        if isinstance(step.action, Wait) or self._own_sentence(step):
+        if isinstance(step.action, Wait) or self._sentence_with_vault_command(step):
             return ""
-        return _OTHERS.get(step.by, "")
+        return _OWNER_NAMES.get(step.by, "")
 
     def _is_for_pipeline(self, step: Step) -> bool:
-        return isinstance(step.action, Write) and Trait.PIPELINE in traits_of(self.condition.kind)
+        return isinstance(step.action, Write) and SourceTrait.PIPELINE in traits_of(
+            self.condition.kind
+        )
 
-    def _own_sentence(self, step: Step) -> str | None:
+    def _sentence_with_vault_command(self, step: Step) -> str | None:
         """Return a step with its ``vault`` command; None if it has none."""
         if isinstance(step.action, Command):
             return self._request(step, step.action)
@@ -169,12 +175,12 @@ class VaultReader:
         source = self.secret.source
         match step.action:
             case Write() if self._is_for_pipeline(step):
-                text = sentence(Step(_PIPELINE, when=step.when))
+                text = step_sentence(Step(_RERUN_PIPELINE, when=step.when))
                 return f"{text}: it writes a new lease to {source}"
             case Write(corrects):
                 # `put` would drop the path's other fields, and `patch` needs a current version.
                 command = "put" if _lacks_current_version(self.condition) else "patch"
-                text = sentence(step, f"{_kv_cli(command, source)} @fields.json")
+                text = step_sentence(step, f"{_kv_cli(command, source)} @fields.json")
                 if corrects and self.good:
                     restore = _kv_cli("rollback", source, f"-version={self.good}")
                     good = self.condition.name_of(self.good)
@@ -182,7 +188,7 @@ class VaultReader:
                 return text
             case Undelete():
                 flag = f"-versions={self.condition.vault_version}"
-                return sentence(step, _kv_cli("undelete", source, flag))
+                return step_sentence(step, _kv_cli("undelete", source, flag))
             case ReplaceIssuer() if isinstance(source, PkiRole):
                 return _replace_issuer(step, source)
         return None
@@ -192,23 +198,23 @@ class VaultReader:
         condition = self.condition
         rotate_on = self.secret.lease.rotate_on if self.secret else None
         if command == Command("rotate") and rotate_on:
-            return sentence(step, f"{_kv_cli('put', rotate_on)} reason=rotate")
-        if self.requests is None or command.name not in FIELDS:
+            return step_sentence(step, f"{_kv_cli('put', rotate_on)} reason=rotate")
+        if self.requests is None or command.name not in FIELDS_BY_COMMAND:
             return None
         flags = [f"{command.flag.replace('-', '_')}=true"] if command.flag else []
-        is_numbered = bool(condition.kind) and Trait.WRITTEN in traits_of(condition.kind)
+        is_numbered = bool(condition.kind) and SourceTrait.WRITTEN in traits_of(condition.kind)
         if command.name == "approve" and is_numbered and not command.for_all:
             # A later version, which nobody has seen, is not approved with it.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
         name = "" if command.for_all else ",".join(command.secrets) or condition.name
-        return f"{sentence(step)}: {self.requests.command(command.name, name, *flags)}"
+        return f"{step_sentence(step)}: {self.requests.command(command.name, name, *flags)}"
 
 
 def _cause_of_steps(condition: Condition, gates: list[Reason]) -> Reason | None:
     """Return the reason from which the next steps follow; None if nobody has to act."""
     is_stuck = condition.state in (State.HELD, State.DEGRADED)
     if is_stuck or condition.cause or condition.reason == Reason.STALE_DEPLOY:
-        return condition.innermost
+        return condition.root_reason
     if any(service.reason == Reason.SERVICE_UNHEALTHY for service in condition.services):
         return Reason.SERVICE_UNHEALTHY
     if condition.pause is not None:
@@ -221,7 +227,7 @@ def _cause_of_steps(condition: Condition, gates: list[Reason]) -> Reason | None:
 
 
 def _lacks_current_version(condition: Condition) -> bool:
-    reasons = {condition.reason, condition.cause, condition.innermost}
+    reasons = {condition.reason, condition.cause, condition.root_reason}
     return not reasons.isdisjoint((Reason.PATH_MISSING, Reason.NO_VERSION, Reason.VERSION_DELETED))
 
 
@@ -233,18 +239,22 @@ def _endangers_former_value(cause: Reason, condition: Condition) -> bool:
     """Return whether services stay on a value that its writer may take for replaced."""
     if cause == Reason.CONTENT_DAMAGED and condition.state == State.SYNCED:
         return False  # the warning is about a first value
-    is_bad = cause.family in (Family.FAILED, Family.CONTENT) or cause == Reason.SET_ASIDE
-    has_former = condition.running_version is not None and not condition.lost
+    is_bad = (
+        cause.family in (ReasonFamily.FAILED, ReasonFamily.CONTENT) or cause == Reason.SET_ASIDE
+    )
+    has_former = condition.running_version is not None and not condition.has_lost_credential
     return is_bad and has_former and not condition.unrevoked
 
 
 def _replace_issuer(step: Step, role: PkiRole) -> str:
     if role.issuer_ref:
-        return f"create a valid issuer in {role.mount}/. Then {ASK} name it in `issuer_ref`"
+        return (
+            f"create a valid issuer in {role.mount}/. Then {ASK_OPERATORS} name it in `issuer_ref`"
+        )
     # `vault write` would reset the role's other settings.
     path = f"{role.mount}/roles/{role.role}"
     patch = encode.shell("vault", "patch", *_namespace_flag(role), path, "issuer_ref=ISSUER")
-    return sentence(step, patch)
+    return step_sentence(step, patch)
 
 
 def _kv_cli(command: str, source: Source, *flags: str) -> str:
@@ -254,3 +264,7 @@ def _kv_cli(command: str, source: Source, *flags: str) -> str:
 
 def _namespace_flag(source: Source) -> list[str]:
     return [f"-namespace={source.namespace}"] if source.namespace else []
+
+
+# Former names, which are released.
+Requests = RequestPath

@@ -5,14 +5,26 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.decide.context import Context
-from bridge.decide.reuse.inputs import changed_inputs, changes_everything
+from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.swarm.links import Group, Key, Links, changed_keys, secret_key, service_key
-from bridge.model.swarm.service import LATELY
-from bridge.model.swarm.task_history import EXITS, FAILURES, RECOVERED, outcome_of
+from bridge.model.swarm.links import (
+    Key,
+    LinkedObjects,
+    LinkIndex,
+    changed_keys,
+    secret_key,
+    service_key,
+)
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
+from bridge.model.swarm.task_history import (
+    EXIT_OUTCOMES,
+    FAILURE_OUTCOMES,
+    RECOVERY_PERIOD,
+    outcome_of,
+)
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
@@ -20,15 +32,17 @@ from bridge.model.versions.source import Source
 _NO_MEMORY = Memory()
 
 
-class Changes:
+class ChangeTracker:
     """Follows cycles, of which any number may be skipped."""
 
     def __init__(self) -> None:
-        self._links = Links()
+        self._links = LinkIndex()
         self._latest: tuple[Context, Plan] | None = None
         self._deletion_times: dict[Source, list[float]] = {}
 
-    def follow(self, resolved: Desired, world: World, plan: Plan, also: set[Key]) -> Group | None:
+    def changed_objects(
+        self, resolved: Desired, world: World, plan: Plan, also: set[Key]
+    ) -> LinkedObjects | None:
         """Return the objects that a change since the last call touches; None for all.
 
         A status rests only on its secret's own services. So a change of one service touches a
@@ -40,20 +54,22 @@ class Changes:
         # The status uses neither the memory nor the clock: only the views' own times.
         after = Context(resolved, world, _NO_MEMORY, 0.0)
         latest, self._latest = self._latest, (after, plan)
-        keys = self._links.follow_configuration(resolved.secrets)
-        keys |= self._links.follow_swarm(world.swarm)
+        keys = self._links.index_configuration(resolved.secrets)
+        keys |= self._links.index_swarm(world.swarm)
         self._note_deletion_times(latest[0].vault if latest else None, world.vault)
-        if latest is None or changes_everything(latest[0], after):
+        if latest is None or needs_full_decision(latest[0], after):
             return None
         before, former_plan = latest
-        keys.update(changed_inputs(before, after), _changed_in_plan(former_plan, plan))
+        keys.update(changed_input_keys(before, after), _changed_in_plan(former_plan, plan))
         keys.update(self._deleted_between(before.vault.as_of, world.vault.as_of))
         if world.swarm.as_of != before.swarm.as_of:
-            keys.update(_judged_by_age(world, plan, min(before.swarm.as_of, world.swarm.as_of)))
+            keys.update(
+                _time_dependent_keys(world, plan, min(before.swarm.as_of, world.swarm.as_of))
+            )
         touched = self._links.group_of(keys, at_rest=lambda _: True)
-        return touched | Group(frozenset((*also, *_changed_conditions(former_plan, plan))))
+        return touched | LinkedObjects(frozenset((*also, *_changed_conditions(former_plan, plan))))
 
-    def basis_of(self, touched: Group) -> Group:
+    def dependencies_of(self, touched: LinkedObjects) -> LinkedObjects:
         """Return all objects from which the status of the touched secrets is derived."""
         return self._links.group_of(touched.keys | touched.shared)
 
@@ -62,7 +78,7 @@ class Changes:
         if former == after.paths:
             return
         for source in changed_keys(former, after.paths):
-            document = after.at(source)
+            document = after.result_for(source)
             versions = document.versions.values() if isinstance(document, KvDocument) else ()
             times = [v.deletion_time for v in versions if v.deletion_time is not None]
             self._deletion_times.pop(source, None)
@@ -87,10 +103,15 @@ def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
     yield from before.unconfirmed ^ after.unconfirmed
 
 
-def _judged_by_age(world: World, plan: Plan, since: float) -> Iterator[Key]:
+def _time_dependent_keys(world: World, plan: Plan, since: float) -> Iterator[Key]:
     """Yield the services and secrets for which it matters how much time has passed since then."""
     for task in world.swarm.tasks:
-        may_have_failed = task.seen > since - LATELY and outcome_of(task) in FAILURES | EXITS
-        if may_have_failed or task.created > since - RECOVERED:
+        may_have_failed = (
+            task.seen > since - RECENT_FAILURE_SECONDS
+            and outcome_of(task) in FAILURE_OUTCOMES | EXIT_OUTCOMES
+        )
+        if may_have_failed or task.created > since - RECOVERY_PERIOD:
             yield task.service_id
-    yield from (secret_key(condition.name) for condition in plan.conditions if condition.lost)
+    yield from (
+        secret_key(condition.name) for condition in plan.conditions if condition.has_lost_credential
+    )

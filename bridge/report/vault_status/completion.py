@@ -8,18 +8,23 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from bridge.decide.services.unknown_kind import withholds_success
-from bridge.decide.versions.aliases import adopted_value_runs
-from bridge.decide.versions.use import has_run_on, may_crash_on, needed_values, same_content
+from bridge.decide.versions.aliases import may_task_have_adopted_value
+from bridge.decide.versions.use import (
+    has_run_on,
+    ids_with_needed_value,
+    must_delay_success,
+    same_value_ids,
+)
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.report.vault_status.documents import Certificate, Former
+from bridge.report.vault_status.documents import Certificate, FormerValueState
 
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
 
@@ -37,7 +42,7 @@ def complete_version(
     """
     used = [m for m in versions if m.id in swarm.services_by_secret or m.id in swarm.live_ids]
     used = used or [version for version in versions if not version.outlived][:1]
-    if len(used) != 1 or _is_in_doubt(condition, used[0], swarm):
+    if len(used) != 1 or _completion_is_in_doubt(condition, used[0], swarm):
         return None
     healthy = (
         _is_healthy(s, rollouts) and _runs_version(s, used[0], swarm, rollouts.get(s.name))
@@ -54,17 +59,17 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
     return condition.state != State.ROLLING and not may_fail
 
 
-def _is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
+def _completion_is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
-    rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
+    rollback = request is not None and request.do == RequestCommand.ROLLBACK and not request.refused
     if withholds_success(version, swarm):
         return True  # exits with 0 are all that some service has shown
-    if may_crash_on(version, swarm, swarm.as_of):
+    if must_delay_success(version, swarm, swarm.as_of):
         return True  # the rollout of another secret hides that from the service's condition
     # A synced secret only warns of earlier losses, which are replaced.
     only_warns = (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
     may_be_invalid = condition.reason in _MAY_BE_INVALID and not only_warns
-    return rollback or swarm.blind or version.quarantined or may_be_invalid
+    return rollback or swarm.has_unparsed_objects or version.quarantined or may_be_invalid
 
 
 def _runs_version(
@@ -80,27 +85,31 @@ def _runs_version(
 
 
 def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, resting: int) -> bool:
-    tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if t.live and not t.ghost]
+    tasks = [
+        t
+        for t in swarm.tasks_by_service.get(service.id, ())
+        if t.live and not t.is_stranded_on_lost_node
+    ]
     if any(version.id not in task.secret_ids for task in tasks):
         return False  # such as a task with the hand-made secret from before the bridge
-    if service.reruns:
-        return version.may_be_followed or has_run_on(service, version, swarm)
+    if service.update_would_rerun:
+        return version.is_rollout_complete or has_run_on(service, version, swarm)
     up = sum(task.running and not task.lost for task in tasks) + resting
-    return version.may_be_followed and up >= service.desired_tasks
+    return version.is_rollout_complete and up >= service.desired_tasks
 
 
-def former_value(
+def former_value_state(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
-) -> Former:
+) -> FormerValueState:
     """Return the state of the value that services had before the complete version."""
-    if complete is None or adopted_value_runs(versions, swarm):
+    if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
-    if not complete.leased and not any(_is_handed_out(v, complete, swarm) for v in versions):
+    if not complete.leased and not any(_is_used_or_aliased(v, complete, swarm) for v in versions):
         return "none"  # without a service no version becomes good, and none is marked as unused
     others = [version for version in versions if version.identity != complete.identity]
     if _repeats_the_value(complete, versions):
         return "unchanged"
-    if unretired(complete, versions, swarm):
+    if versions_not_yet_revocable(complete, versions, swarm):
         return "in use"
     return "unused" if others or _had_a_generation_before(complete) else "none"
 
@@ -108,10 +117,12 @@ def former_value(
 def _repeats_the_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> bool:
     """Return whether a version has the value that services had before it."""
     # After `vault kv rollback` the preceding version is the bad one, which was never proved.
-    replaced = next((v for v in versions if v.has_served and v.identity != complete.identity), None)
+    replaced = next(
+        (v for v in versions if v.counts_as_working and v.identity != complete.identity), None
+    )
     if replaced and replaced.id in ids_with_same_value(complete, versions):
         return True
-    if replaced and not replaced.identity.by_hand:
+    if replaced and not replaced.identity.is_hand_made:
         return False
     if replaced is None and complete.same:
         return True
@@ -137,45 +148,47 @@ def replaced_number(
     if complete is None:
         return None
     same = ids_with_same_value(complete, versions)
-    replaced = next((v for v in versions if v.has_served and v.id not in same), None)
+    replaced = next((v for v in versions if v.counts_as_working and v.id not in same), None)
     if replaced is None and complete.replaces:
         return complete.replaces[0].number or None  # it was pruned before the versions in between
-    if replaced is None or replaced.identity.by_hand:
+    if replaced is None or replaced.identity.is_hand_made:
         return None
-    return replaced.as_replaced_by(complete.identity).number
+    return replaced.as_replaced_entry(complete.identity).number
 
 
-def _is_handed_out(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
+def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
     if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:
         return True
     return version.id in swarm.aliased_ids and version.id != complete.id
 
 
-def value_before_since(
+def value_before_latest_rotation(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
-) -> Former:
+) -> FormerValueState:
     """Return the state of the value that the latest rotation replaced, ignoring later repeats."""
-    if complete is None or adopted_value_runs(versions, swarm):
+    if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
     if not (complete.since and complete.since.rotated):
         return "unchanged"
-    return "in use" if unretired(complete, versions, swarm) else "unused"
+    return "in use" if versions_not_yet_revocable(complete, versions, swarm) else "unused"
 
 
-def unretired(
+def versions_not_yet_revocable(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
     """Return the versions with another value than the complete one that may not be revoked yet."""
     same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
-    needed = needed_values(complete, others, swarm, swarm.as_of)
+    needed = ids_with_needed_value(complete, others, swarm, swarm.as_of)
     return [version for version in others if not _is_retired(version, complete, needed)]
 
 
 def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, ...]:
     """Return the certificates that clients still accept, whether or not a task has them."""
     return tuple(
-        Certificate(version.identity.version, leased.serial, leased.expires, leased.over)
+        Certificate(
+            version.identity.version, leased.serial, leased.expires, leased.is_retiring_or_invalid
+        )
         for version in versions
         if (leased := version.leased) and leased.serial and not leased.ended
     )
@@ -184,7 +197,7 @@ def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, 
 def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the same bytes, and of the copies that `resync` made."""
     copies = [version for version in versions if version.identity == complete.identity]
-    return set[str]().union(*(same_content(copy, versions) for copy in copies))
+    return set[str]().union(*(same_value_ids(copy, versions) for copy in copies))
 
 
 def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collection[str]) -> bool:
@@ -207,8 +220,8 @@ def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool
     notes = (action for chain in plan.chains for action in chain if isinstance(action, Annotate))
     if any(n.secret_id == failed.id and n.reason == Reason.SERVICE_UNHEALTHY for n in notes):
         return True  # this cycle withdraws the verdict
-    if failed.withdrawn:  # the verdict names no service
-        versions = swarm.mirrors_of(failed.instance, failed.secret)
+    if failed.is_quarantined_for_all:  # the verdict names no service
+        versions = swarm.versions_of(failed.instance, failed.secret)
         users = (user for v in versions for user in swarm.services_by_secret.get(v.id, ()))
         return any(_is_rolling_back(plan.rollouts.get(user.name)) for user in users)
     services = map(swarm.service_by_id.get, failed.failed_services)
@@ -221,3 +234,9 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
     if status.phase == Phase.BAKING:
         return any(change.record.back for change in status.changes)
     return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)
+
+
+# Former names, which are released.
+former_value = former_value_state
+value_before_since = value_before_latest_rotation
+unretired = versions_not_yet_revocable

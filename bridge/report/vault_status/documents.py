@@ -20,11 +20,11 @@ PAGES = "list/"
 ALL = "*"
 _PACKED = "packed"
 
-INTERVAL = 60
+HEARTBEAT_INTERVAL = 60
 """Seconds between two heartbeats."""
 
-Rollout = Literal["idle", "in progress", "held"]
-Former = Literal["none", "in use", "unchanged", "unused"]
+RolloutState = Literal["idle", "in progress", "held"]
+FormerValueState = Literal["none", "in use", "unchanged", "unused"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class Version:
 
 
 @dataclass(frozen=True, slots=True)
-class Freed:
+class FreedValue:
     """A value that a rotation has taken out of use.
 
     Attributes:
@@ -100,7 +100,7 @@ class SecretStatus:
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
-        unchecked: Why ``precheck`` does not watch the credential in use, see ``Unchecked``.
+        unchecked: Why ``precheck`` does not watch the credential in use, see ``UncheckedCause``.
         next_step: The first step of ``to_do`` in a few words; None from an older bridge.
         steps: ``to_do`` with each step as a line; empty from an older bridge.
     """
@@ -114,16 +114,16 @@ class SecretStatus:
     running_version: int | None
     unused: tuple[int, ...]
     services: tuple[ServiceStatus, ...]
-    rollout: Rollout
+    rollout: RolloutState
     seen: Version | None
     complete: Version | None
     failed: tuple[Version, ...]
-    former: Former
+    former: FormerValueState
     summary: str = ""
     to_do: str = ""
     kind: str = ""
     since: Version | None = None
-    before_since: Former = "unchanged"
+    before_since: FormerValueState = "unchanged"
     through: int | None = None
     fields: tuple[str, ...] = ()
     resumes: str | None = None
@@ -142,11 +142,11 @@ class SecretStatus:
     unchecked: str | None = None
     next_step: str | None = None
     steps: tuple[str, ...] = ()
-    freed: tuple[Freed, ...] = ()
+    freed: tuple[FreedValue, ...] = ()
     vault_name: str | None = None
     running_name: str | None = None
 
-    def name_of_write(self, number: int) -> str:
+    def unmirrored_version_name(self, number: int) -> str:
         """Return the words for a version whose Docker secret is unknown, or does not exist yet."""
         is_kv = self.seen is not None and self.rotate_on is None
         if is_kv and (self.running_name or self.vault_name):
@@ -155,7 +155,7 @@ class SecretStatus:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Row:
+class SecretRow:
     """One secret in ``list``; see ``SecretStatus``.
 
     Attributes:
@@ -185,11 +185,11 @@ class Row:
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class RowPage:
     """A share of an instance's rows, and the number of pages that hold them all."""
 
     pages: int
-    rows: tuple[Row, ...]
+    rows: tuple[SecretRow, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,7 +227,7 @@ class TriggerEntry:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Heartbeat:
+class HeartbeatDocument:
     """Vouches for the other documents of an instance. Vault's ``created_time`` dates it.
 
     Attributes:
@@ -266,7 +266,7 @@ class Heartbeat:
 _T = TypeVar("_T")
 
 
-def packed(data: object) -> dict[str, str]:
+def pack_as_string(data: object) -> dict[str, str]:
     """Return a document's data as one string, which ``parse`` accepts too.
 
     OpenBao refuses a request with over 1,000 strings, and audit logs have a hash for each string.
@@ -288,3 +288,10 @@ def parse(kind: type[_T], data: object) -> _T | None:
 @cache
 def _adapter(kind: type) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
+
+
+# Former names, which are released.
+Row = SecretRow
+Page = RowPage
+Heartbeat = HeartbeatDocument
+packed = pack_as_string

@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 
 from bridge.model.reasons import State
-from bridge.model.text.engine_phrases import in_plain_words
+from bridge.model.text.engine_phrases import translate_engine_phrases
 
-ASK = "ask the swarm's operators to"
+ASK_OPERATORS = "ask the swarm's operators to"
 
 _OLDER_FAILURE = re.compile(
     r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. (?:It|The service) is back on \S+\.",
@@ -21,11 +21,11 @@ _HELD_BACK = re.compile(
 )
 
 
-def explained(summary: str, message: str, state: str) -> str:
+def summary_with_message(summary: str, message: str, state: str) -> str:
     """Return a summary, followed by the bridge's message: a cause, or a rollout's progress."""
     if not message:
         return summary
-    message = in_plain_words(message)  # an older bridge may have written it
+    message = translate_engine_phrases(message)  # an older bridge may have written it
     if state == State.ROLLING:
         return f"{summary} ({message})"
     outcome, _, cause = message.partition(": ")
@@ -37,7 +37,9 @@ def explained(summary: str, message: str, state: str) -> str:
 
 
 def with_cause(summary: str, message: str, state: str) -> str:
-    """Like ``explained``, for the document of an older bridge, which has no ``error``."""
-    failed = _OLDER_FAILURE.fullmatch(in_plain_words(message))
+    """Like ``summary_with_message``, for an older bridge's document, which has no ``error``."""
+    failed = _OLDER_FAILURE.fullmatch(translate_engine_phrases(message))
     repeats_summary = failed and summary.startswith(failed["outcome"])
-    return explained(summary, failed["cause"] if failed and repeats_summary else message, state)
+    return summary_with_message(
+        summary, failed["cause"] if failed and repeats_summary else message, state
+    )

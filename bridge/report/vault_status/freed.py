@@ -4,35 +4,37 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.model.stored.replaced import Replaced
+from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
-from bridge.model.versions.source import BY_HAND
+from bridge.model.text.times import parse_seconds
+from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import name_version
 from bridge.report.vault_status.completion import ids_with_same_value
-from bridge.report.vault_status.documents import Freed
+from bridge.report.vault_status.documents import FreedValue
 
 
-def freed_by(
+def values_freed_by(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
-) -> tuple[Freed, ...]:
+) -> tuple[FreedValue, ...]:
     """Return the values that services had before a version; empty if they are not known.
 
     The caller must have established that no other value than that of ``complete`` is needed.
     """
     same = ids_with_same_value(complete, versions)
-    good = [version for version in versions if version.has_served and version.id not in same]
+    good = [version for version in versions if version.counts_as_working and version.id not in same]
     # A copy from `resync` has no label of its own.
     labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
     if labelled:
         recorded = [entry for entry in labelled.replaces if entry.id not in same]
         # The label cannot know what was adopted or rolled out after it was written.
-        further = [version for version in good if moment(version.good) > labelled.ours_since]
+        further = [
+            version for version in good if parse_seconds(version.good) > labelled.managed_since
+        ]
     else:
         recorded = []
         further = _retired_last(complete, good)
-    entries = (*recorded, *(version.as_replaced_by(complete.identity) for version in further))
+    entries = (*recorded, *(version.as_replaced_entry(complete.identity) for version in further))
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)
@@ -45,12 +47,12 @@ def _retired_last(complete: SecretVersion, good: Sequence[SecretVersion]) -> lis
     if not good:
         return []
     last, *older = good
-    if last.identity.by_hand and complete.since:
+    if last.identity.is_hand_made and complete.since:
         return []  # a version in between is gone, and a list without it would mislead
     return [last, *(version for version in older if last.unused and version.unused == last.unused)]
 
 
-def _freed(entry: Replaced, complete: SecretVersion, *, is_name_reused: bool) -> Freed:
+def _freed(entry: ReplacedVersion, complete: SecretVersion, *, is_name_reused: bool) -> FreedValue:
     if entry.number is None:
         text = f"{entry.docker_name} (its number no longer applies in Vault)"
     else:
@@ -64,6 +66,6 @@ def _freed(entry: Replaced, complete: SecretVersion, *, is_name_reused: bool) ->
         text = str(name)
     if is_name_reused:
         text = f"the former {text}"  # the Docker secret of that name has the new value now
-    elif entry.number == BY_HAND:
+    elif entry.number == HAND_MADE_VERSION:
         text = f"the hand-made {text}"  # its name may end in the number of Vault's new version
-    return Freed(text, entry.docker_name, entry.number or None)
+    return FreedValue(text, entry.docker_name, entry.number or None)

@@ -11,16 +11,16 @@ from math import inf
 
 from bridge.errors import Exit
 from bridge.model.reasons import NOT_CONFIGURED, UNREACHABLE, Reason, State
-from bridge.model.text.times import moment
-from bridge.report.vault_status.documents import INDEX, SECRETS, Page, Row
+from bridge.model.text.times import parse_seconds
+from bridge.report.vault_status.documents import INDEX, SECRETS, RowPage, SecretRow
 from bridge.report.vault_status.pages import row_of
 from bridge.report.vault_status.verdict import (
     UPDATING,
-    Instance,
-    Result,
-    Verdict,
-    judge_absence,
-    judge_outdated,
+    InstanceDocuments,
+    WaitResult,
+    WaitVerdict,
+    absent_bridge_verdict,
+    outdated_document_verdict,
 )
 
 RUNNING, ABSENT, UNCONFIRMED = "Running", "Absent", "Unconfirmed"
@@ -28,7 +28,7 @@ RUNNING, ABSENT, UNCONFIRMED = "Running", "Absent", "Unconfirmed"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Listing:
+class InstanceListing:
     """One instance with its rows, sorted by name.
 
     Attributes:
@@ -44,37 +44,45 @@ class Listing:
     host: str | None = None
     reported: float | None = None
     last_request: str = ""
-    rows: tuple[Row, ...] = ()
+    rows: tuple[SecretRow, ...] = ()
 
 
-def from_pages(name: str, instance: Instance, pages: Sequence[Page]) -> Listing:
+def listing_from_pages(
+    name: str, instance: InstanceDocuments, pages: Sequence[RowPage]
+) -> InstanceListing:
     """Return the listing of a bridge that writes pages, given a complete set of them."""
     is_vouched_for = instance.heartbeat and instance.heartbeat.pages == len(pages)
     rows = (row for page in pages for row in page.rows)
     return _listing(name, instance, rows, None if is_vouched_for else UPDATING)
 
 
-def from_documents(name: str, instance: Instance) -> Listing:
+def listing_from_documents(name: str, instance: InstanceDocuments) -> InstanceListing:
     """Return the listing of an instance without pages, from the document of each secret."""
     heartbeat, index = instance.heartbeat, instance.index
     rows = []
     for secret, status in instance.secrets.items():
-        row = row_of(secret, status) if status else Row(secret=secret, state=UNCONFIRMED)
+        row = row_of(secret, status) if status else SecretRow(secret=secret, state=UNCONFIRMED)
         if not (status and heartbeat and heartbeat.vouches_for(SECRETS + secret)):
-            verdict = judge_outdated(heartbeat, SECRETS + secret)
-            row = _distrusted(row, UNCONFIRMED, verdict, instance.now)
+            verdict = outdated_document_verdict(heartbeat, SECRETS + secret)
+            row = _as_unconfirmed_row(row, UNCONFIRMED, verdict, instance.now)
         rows.append(row)
     for secret, reason in index.unresolved.items() if index else ():
         summary = f"it is not mirrored ({reason})"
-        row = Row(secret=secret, state=State.HELD, reason=reason, overdue=False, summary=summary)
+        row = SecretRow(
+            secret=secret, state=State.HELD, reason=reason, overdue=False, summary=summary
+        )
         rows.append(row)
     is_whole = index and heartbeat and heartbeat.vouches_for(INDEX)
-    return _listing(name, instance, rows, None if is_whole else judge_outdated(heartbeat, INDEX))
+    return _listing(
+        name, instance, rows, None if is_whole else outdated_document_verdict(heartbeat, INDEX)
+    )
 
 
-def _listing(name: str, instance: Instance, rows: Iterable[Row], doubt: Verdict | None) -> Listing:
-    heartbeat, absence = instance.heartbeat, judge_absence(instance)
-    listing = Listing(
+def _listing(
+    name: str, instance: InstanceDocuments, rows: Iterable[SecretRow], doubt: WaitVerdict | None
+) -> InstanceListing:
+    heartbeat, absence = instance.heartbeat, absent_bridge_verdict(instance)
+    listing = InstanceListing(
         name=name,
         state=RUNNING,
         host=heartbeat.host if heartbeat else None,
@@ -85,13 +93,13 @@ def _listing(name: str, instance: Instance, rows: Iterable[Row], doubt: Verdict 
     if verdict is None:
         return listing
     state = ABSENT if absence else UNCONFIRMED
-    rows = tuple(_distrusted(row, state, verdict, instance.now) for row in listing.rows)
+    rows = tuple(_as_unconfirmed_row(row, state, verdict, instance.now) for row in listing.rows)
     return replace(listing, state=state, message=verdict.message, to_do=verdict.to_do, rows=rows)
 
 
-def _distrusted(row: Row, state: str, verdict: Verdict, now: float) -> Row:
+def _as_unconfirmed_row(row: SecretRow, state: str, verdict: WaitVerdict, now: float) -> SecretRow:
     """Keep a row's last known versions and dates, and nothing that says it is well."""
-    overdue = row.overdue or moment(row.overdue_at or "", inf) <= now
+    overdue = row.overdue or parse_seconds(row.overdue_at or "", inf) <= now
     return replace(
         row,
         state=state,
@@ -104,32 +112,34 @@ def _distrusted(row: Row, state: str, verdict: Verdict, now: float) -> Row:
     )
 
 
-def without_status(name: str, verdict: Verdict) -> Listing:
+def unreadable_listing(name: str, verdict: WaitVerdict) -> InstanceListing:
     """Return the listing of an instance of which nothing can be read."""
-    state = ABSENT if verdict.result == Result.AWAY else UNCONFIRMED
-    return Listing(name=name, state=state, message=verdict.message, to_do=verdict.to_do)
+    state = ABSENT if verdict.result == WaitResult.AWAY else UNCONFIRMED
+    return InstanceListing(name=name, state=state, message=verdict.message, to_do=verdict.to_do)
 
 
-def only_overdue(listing: Listing) -> Listing:
+def only_overdue(listing: InstanceListing) -> InstanceListing:
     """Keep the rows that are overdue, or may be. An absent instance is reported as a whole."""
     shown = (True, None) if listing.state == RUNNING else (True,)
     return replace(listing, rows=tuple(row for row in listing.rows if row.overdue in shown))
 
 
-def rows_of(listing: Listing) -> tuple[Row, ...]:
+def rows_of(listing: InstanceListing) -> tuple[SecretRow, ...]:
     """Return the rows to print: an instance that cannot be trusted gets at least one."""
     if listing.rows or listing.state == RUNNING:
         return listing.rows
-    return (Row(secret="", state=listing.state, summary=listing.message, to_do=listing.to_do),)
+    return (
+        SecretRow(secret="", state=listing.state, summary=listing.message, to_do=listing.to_do),
+    )
 
 
-def exit_code(listings: Iterable[Listing]) -> Exit:
+def listings_exit_code(listings: Iterable[InstanceListing]) -> Exit:
     """Return the highest code of any printed row."""
-    codes = (code_of(row) for listing in listings for row in rows_of(listing))
+    codes = (row_exit_code(row) for listing in listings for row in rows_of(listing))
     return max(codes, default=Exit.DONE)
 
 
-def code_of(row: Row) -> Exit:
+def row_exit_code(row: SecretRow) -> Exit:
     """Return a row's exit code: as of ``status``, but an overdue secret counts as held."""
     if row.state == State.DEGRADED and row.reason == Reason.ROLL_FAILED:
         return Exit.ROLL_FAILED
@@ -137,3 +147,12 @@ def code_of(row: Row) -> Exit:
         return Exit.UNREACHABLE
     is_well = row.state in (State.SYNCED, State.ROLLING) or row.reason in NOT_CONFIGURED
     return Exit.DONE if is_well and not row.overdue else Exit.HELD
+
+
+# Former names, which are released.
+Listing = InstanceListing
+from_pages = listing_from_pages
+from_documents = listing_from_documents
+without_status = unreadable_listing
+exit_code = listings_exit_code
+code_of = row_exit_code

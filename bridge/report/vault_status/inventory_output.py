@@ -15,29 +15,36 @@ from bridge import encode
 from bridge.errors import Exit
 from bridge.model.reasons import State
 from bridge.model.swarm.view import grouped
-from bridge.model.text.times import known_moment, largest_unit, timestamp
+from bridge.model.text.times import parse_seconds_or_none, rounded_duration_text, timestamp
 from bridge.model.versions.version_name import VersionName
-from bridge.report.terminal.rows import FAILED, HELD, ROLLING, few, print_table, print_words
-from bridge.report.vault_status.documents import Row
-from bridge.report.vault_status.explanation import explained
+from bridge.report.terminal.rows import (
+    FAILED,
+    HELD,
+    ROLLING,
+    abbreviated_list,
+    print_table,
+    print_wrapped,
+)
+from bridge.report.vault_status.documents import SecretRow
+from bridge.report.vault_status.explanation import summary_with_message
 from bridge.report.vault_status.inventory import (
     ABSENT,
     RUNNING,
     UNCONFIRMED,
-    Listing,
-    code_of,
-    exit_code,
+    InstanceListing,
+    listings_exit_code,
+    row_exit_code,
     rows_of,
 )
 
-COLUMNS = ("instance", *(field.name for field in fields(Row)))
+COLUMNS = ("instance", *(field.name for field in fields(SecretRow)))
 """The columns of CSV, and the keys of a secret in JSON."""
 
 _TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "REPLACE BY", "NEXT STEP")
 _END_OF_CLAUSE = re.compile(r"[:;,.] | [`(]")
 
 
-def json_of(listings: Sequence[Listing]) -> dict[str, Any]:
+def json_of(listings: Sequence[InstanceListing]) -> dict[str, Any]:
     """Return the documented shape of ``list --json``."""
     instances = [
         {
@@ -52,16 +59,16 @@ def json_of(listings: Sequence[Listing]) -> dict[str, Any]:
         for listing in listings
     ]
     secrets = [_record(listing, row) for listing in listings for row in listing.rows]
-    return {"exit_code": exit_code(listings), "instances": instances, "secrets": secrets}
+    return {"exit_code": listings_exit_code(listings), "instances": instances, "secrets": secrets}
 
 
-def csv_of(listings: Sequence[Listing]) -> str:
+def csv_of(listings: Sequence[InstanceListing]) -> str:
     """Return CSV with a header."""
     records = (_record(listing, row) for listing in listings for row in rows_of(listing))
     return encode.csv_text([COLUMNS, *(map(_cell, record.values()) for record in records)])
 
 
-def _record(listing: Listing, row: Row) -> dict[str, object]:
+def _record(listing: InstanceListing, row: SecretRow) -> dict[str, object]:
     return {"instance": listing.name, **vars(row)}
 
 
@@ -71,7 +78,7 @@ def _cell(value: object) -> str:
     return "" if value is None else str(value)
 
 
-def notes_on_max_age(listings: Sequence[Listing]) -> Iterator[str]:
+def notes_on_max_age(listings: Sequence[InstanceListing]) -> Iterator[str]:
     """Yield a line for each instance with secrets that cannot become overdue."""
     for listing in listings:
         if listing.state != RUNNING:
@@ -80,11 +87,14 @@ def notes_on_max_age(listings: Sequence[Listing]) -> Iterator[str]:
         dated = (row for row in listing.rows if row.created and row.overdue is False)
         names = [row.secret for row in dated if row.overdue_at is None]
         if names:
-            note = f"Not checked in {listing.name}, since no `max_age` is set: {few(names)}."
+            note = (
+                f"Not checked in {listing.name}, since no `max_age` is set: "
+                f"{abbreviated_list(names)}."
+            )
             yield encode.line(note)
 
 
-def print_listings(listings: Sequence[Listing], console: Console, now: float) -> None:
+def print_listings(listings: Sequence[InstanceListing], console: Console, now: float) -> None:
     """Print the table, and below it the cause and the whole step for each row that needs one."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     *facts, step = _TITLES
@@ -100,52 +110,52 @@ def print_listings(listings: Sequence[Listing], console: Console, now: float) ->
     print_table(table, console, spare=spare)
     lines = [line for listing in listings for line in _explanations(listing)]
     for line in ["", *lines] if lines else ():
-        print_words(line, console)
+        print_wrapped(line, console)
 
 
-def _cells(listing: Listing, row: Row, now: float) -> dict[str, str]:
-    created = known_moment(row.created or "")
-    age = largest_unit(now - created) if created else ""
+def _cells(listing: InstanceListing, row: SecretRow, now: float) -> dict[str, str]:
+    created = parse_seconds_or_none(row.created or "")
+    age = rounded_duration_text(now - created) if created else ""
     cells = (listing.name, row.secret, row.source, _versions(row), age, _state(row))
     return dict(zip(_TITLES, (*cells, _expiry(row, now), _next_step(row, now)), strict=True))
 
 
-def _text(cell: tuple[str, str], row: Row) -> Text:
+def _text(cell: tuple[str, str], row: SecretRow) -> Text:
     title, text = cell
     return Text(encode.line(text) or "-", style=_style(row) if title == "STATE" else "")
 
 
-def _style(row: Row) -> str:
-    code = code_of(row)
+def _style(row: SecretRow) -> str:
+    code = row_exit_code(row)
     if code == Exit.DONE:
         return ROLLING if row.state == State.ROLLING else ""
     return HELD if code == Exit.HELD else FAILED
 
 
-def _versions(row: Row) -> str:
+def _versions(row: SecretRow) -> str:
     """Return the version in use, and the one that it should become."""
     versions = (row.running_version, row.running_name), (row.vault_version, row.vault_name)
     names = (VersionName(number, name).short for number, name in versions if number is not None)
     return " -> ".join(dict.fromkeys(names))
 
 
-def _state(row: Row) -> str:
+def _state(row: SecretRow) -> str:
     state = row.state
     if row.overdue:
         state = "Overdue" if row.state == State.SYNCED else f"{row.state}, overdue"
     return f"{state}, unchecked" if row.unchecked else state
 
 
-def _expiry(row: Row, now: float) -> str:
-    expires = known_moment(row.expires or "")
+def _expiry(row: SecretRow, now: float) -> str:
+    expires = parse_seconds_or_none(row.expires or "")
     if expires is None:
         return ""
     if expires > now:
-        return f"in {largest_unit(expires - now)}"
+        return f"in {rounded_duration_text(expires - now)}"
     return "now" if expires > now - 60 else "expired"  # it may be rounded down to the minute
 
 
-def _next_step(row: Row, now: float) -> str:
+def _next_step(row: SecretRow, now: float) -> str:
     if row.next_step:
         return row.next_step
     if row.state in (ABSENT, UNCONFIRMED):
@@ -155,18 +165,18 @@ def _next_step(row: Row, now: float) -> str:
         return re.sub("^for ", "ask ", lead)
     if row.state == State.ROLLING:
         return "wait"
-    overdue_at = known_moment(row.overdue_at or "")
+    overdue_at = parse_seconds_or_none(row.overdue_at or "")
     if row.state == State.SYNCED and overdue_at and overdue_at > now:
-        return f"rotate within {largest_unit(overdue_at - now)}"
+        return f"rotate within {rounded_duration_text(overdue_at - now)}"
     return ""
 
 
-def _needs_a_step(row: Row) -> bool:
+def _needs_a_step(row: SecretRow) -> bool:
     """Return whether somebody has to act; ``next_step`` is empty if all steps are optional."""
     return bool(row.to_do if row.next_step is None else row.next_step)
 
 
-def _explanations(listing: Listing) -> Iterator[str]:
+def _explanations(listing: InstanceListing) -> Iterator[str]:
     if listing.state != RUNNING:
         note = " Its rows show what it last reported." if listing.rows else ""
         yield f"{listing.name} is {listing.state.lower()}: {listing.message}.{note}"
@@ -174,20 +184,22 @@ def _explanations(listing: Listing) -> Iterator[str]:
             yield f"  To do: {listing.to_do}"
         return
     troubled = (
-        row for row in listing.rows if _needs_a_step(row) or row.overdue is None or code_of(row)
+        row
+        for row in listing.rows
+        if _needs_a_step(row) or row.overdue is None or row_exit_code(row)
     )
     alike = grouped(((_explanation(row), row.to_do), row.secret) for row in troubled)
     for (explanation, to_do), secrets in alike.items():
         names = [f"{listing.name}/{secret}" if secret else listing.name for secret in secrets]
-        yield f"{few(names)}: {explanation}"
+        yield f"{abbreviated_list(names)}: {explanation}"
         if to_do:
             yield f"  To do: {to_do}"
     if listing.last_request:
         yield f"{listing.name}: {listing.last_request}"
 
 
-def _explanation(row: Row) -> str:
-    text = explained(row.summary, row.message, row.state)
+def _explanation(row: SecretRow) -> str:
+    text = summary_with_message(row.summary, row.message, row.state)
     if row.overdue is None and row.reason:
         return f"{text}. This older bridge does not say whether it is overdue"
     return text

@@ -10,13 +10,19 @@ from dataclasses import replace
 from math import ceil
 
 from bridge.model.reasons import GONE_FROM_VAULT, Reason
-from bridge.model.text.times import duration_text, moment, timestamp
-from bridge.report.vault_status.verdict import LEEWAY, Goal, Instance, Result, Verdict
+from bridge.model.text.times import duration_text, parse_seconds, timestamp
+from bridge.report.vault_status.verdict import (
+    HEARTBEAT_LEEWAY,
+    InstanceDocuments,
+    WaitGoal,
+    WaitResult,
+    WaitVerdict,
+)
 
 _SHORT_PERIOD = 2
 """Seconds of a period that is not worth a mention: ``wait`` gives any hold longer than that."""
 
-_REPORTING = 5.0
+_MAX_REPORT_DELAY = 5.0
 """Seconds for which a bridge may hold an answer back before its status shows it."""
 
 _READ_ERRORS = GONE_FROM_VAULT | {Reason.VAULT_REFUSED, Reason.VERSION_DELETED, Reason.MANY_MISSING}
@@ -24,8 +30,13 @@ _READ_ERRORS = GONE_FROM_VAULT | {Reason.VAULT_REFUSED, Reason.VERSION_DELETED, 
 
 
 def with_next_read(
-    verdict: Verdict, goal: Goal, instance: Instance, secret: str, *, started: float
-) -> Verdict:
+    verdict: WaitVerdict,
+    goal: WaitGoal,
+    instance: InstanceDocuments,
+    secret: str,
+    *,
+    started: float,
+) -> WaitVerdict:
     """Return a secret's verdict, with the time of the next read if it depends on that.
 
     Args:
@@ -36,23 +47,23 @@ def with_next_read(
         return verdict
     pace = f"reads the path every {duration_text(period)}"
 
-    if verdict.result == Result.HELD and _has_read_error(instance, secret):
+    if verdict.result == WaitResult.HELD and _has_read_error(instance, secret):
         due = ceil(started + period)
-        if instance.now > due + _REPORTING:
+        if instance.now > due + _MAX_REPORT_DELAY:
             return verdict
         message = f"the bridge {pace}, next by {timestamp(due)}. Until now: {verdict.message}"
-        return replace(verdict, result=Result.UNCONFIRMED, message=message)
+        return replace(verdict, result=WaitResult.UNCONFIRMED, message=message)
 
     status = instance.secrets.get(secret)
-    if verdict.result == Result.UNCONFIRMED and (status is None or status.seen != goal.current):
-        due = ceil(moment(goal.current.created) + period)
-        if instance.now > due + LEEWAY:
+    if verdict.result == WaitResult.UNCONFIRMED and (status is None or status.seen != goal.current):
+        due = ceil(parse_seconds(goal.current.created) + period)
+        if instance.now > due + HEARTBEAT_LEEWAY:
             return replace(verdict, message=f"{verdict.message}; it normally {pace}")
         return replace(verdict, message=f"{verdict.message}; it {pace}, next by {timestamp(due)}")
     return verdict
 
 
-def _has_read_error(instance: Instance, secret: str) -> bool:
+def _has_read_error(instance: InstanceDocuments, secret: str) -> bool:
     if status := instance.secrets.get(secret):
         return status.reason in _READ_ERRORS or status.cause in _READ_ERRORS
     # Without a document, it is a path that a tree does not mirror yet.

@@ -17,9 +17,9 @@ from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
 from bridge.report.instance_holds import condition_of_instance
 from bridge.report.vault_status import advice
-from bridge.report.vault_status.documents import PAGES, Page, Row, SecretStatus
+from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus
 
-MAX_PAGE = 192 * 1024
+MAX_PAGE_BYTES = 192 * 1024
 """Bytes of JSON in a page. Escaping at most doubles them, and Consul's storage takes 512 KiB."""
 
 _MAX_MESSAGE = 1000
@@ -29,15 +29,15 @@ _MAX_MESSAGE = 1000
 class MeasuredRow:
     """A row with the checksum of its secret's name, and its size in bytes."""
 
-    row: Row
+    row: SecretRow
     checksum: int
     size: int
 
 
-def row_of(name: str, status: SecretStatus) -> Row:
+def row_of(name: str, status: SecretStatus) -> SecretRow:
     """Return a secret's row. The document may be an older bridge's, with fewer fields."""
     state, reason = _state(status)
-    return Row(
+    return SecretRow(
         secret=name,
         source=status.source,
         rotate_on=status.rotate_on,
@@ -60,10 +60,10 @@ def row_of(name: str, status: SecretStatus) -> Row:
     )
 
 
-def unresolved_row(condition: Condition) -> Row:
+def unresolved_row(condition: Condition) -> SecretRow:
     """Return the row of a failing tree, or of a name that a service asks for in vain."""
-    steps = advice.VaultReader(condition).advice()
-    return Row(
+    steps = advice.VaultUserAdviser(condition).advice()
+    return SecretRow(
         secret=condition.name,
         state=condition.state,
         reason=condition.reason,
@@ -75,31 +75,31 @@ def unresolved_row(condition: Condition) -> Row:
     )
 
 
-def instance_row(hold: Hold) -> Row:
+def instance_row(hold: Hold) -> SecretRow:
     """Return the row of a hold on all secrets, which has no name."""
     row = unresolved_row(condition_of_instance(hold))
     return replace(row, summary=f"the whole instance is held ({hold.reason})")
 
 
-def paginate(rows: Sequence[Row]) -> dict[str, Page]:
+def paginate(rows: Sequence[SecretRow]) -> dict[str, RowPage]:
     """Return the pages by path. A name alone chooses its page, so a change rewrites only one."""
-    return paginate_measured([measure(row) for row in rows])
+    return paginate_measured([measure_row(row) for row in rows])
 
 
-def measure(row: Row) -> MeasuredRow:
+def measure_row(row: SecretRow) -> MeasuredRow:
     """Measure a row, which takes far longer than to put it on a page."""
     return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _size(row))
 
 
-def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, Page]:
+def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
     """Return the same as ``paginate``."""
     count = 1
-    while count < len(rows) and _largest_page(rows, count) > MAX_PAGE:
+    while count < len(rows) and _largest_page(rows, count) > MAX_PAGE_BYTES:
         count *= 2
-    shares: list[list[Row]] = [[] for _ in range(count)]
+    shares: list[list[SecretRow]] = [[] for _ in range(count)]
     for measured in rows:
         shares[measured.checksum % count].append(measured.row)
-    return {f"{PAGES}{number}": Page(count, tuple(share)) for number, share in enumerate(shares)}
+    return {f"{PAGES}{number}": RowPage(count, tuple(share)) for number, share in enumerate(shares)}
 
 
 def _largest_page(rows: Sequence[MeasuredRow], count: int) -> int:
@@ -109,7 +109,7 @@ def _largest_page(rows: Sequence[MeasuredRow], count: int) -> int:
     return max(totals)
 
 
-def _size(row: Row) -> int:
+def _size(row: SecretRow) -> int:
     text = json.dumps(vars(row), separators=(",", ":"))
     return len(text) + 5 * sum(map(text.count, "<>&"))  # Vault stores these as \u003c
 
@@ -156,5 +156,5 @@ def _version_created(status: SecretStatus) -> str | None:
     number = status.running_version or status.vault_version
     if status.since and number == status.vault_version:
         return status.since.created
-    known = (status.complete, None if status.rotate_on else status.seen)
-    return next((v.created for v in known if v and v.version == number), None)
+    candidates = (status.complete, None if status.rotate_on else status.seen)
+    return next((v.created for v in candidates if v and v.version == number), None)

@@ -7,10 +7,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.commands.awaited import secrets_with_pending_step
-from bridge.decide.credentials.due import rotation_request
+from bridge.decide.commands.pending_work import secrets_with_pending_step
+from bridge.decide.credentials.due import unanswered_rotation_request
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
+from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.content.payload import fields_used
@@ -18,53 +18,53 @@ from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import NOT_CONFIGURED, Family, Reason, State
+from bridge.model.reasons import NOT_CONFIGURED, Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.links import Group, changed_keys, secret_key
+from bridge.model.swarm.links import LinkedObjects, changed_keys, secret_key
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.report.instance_holds import unshown_instance_holds
 from bridge.report.vault_status import advice, obstacles, pages, wording
-from bridge.report.vault_status.changes import Changes
+from bridge.report.vault_status.changes import ChangeTracker
 from bridge.report.vault_status.completion import (
     awaits_rollback,
     complete_version,
-    former_value,
+    former_value_state,
     replaced_number,
-    unretired,
     valid_certificates,
-    value_before_since,
+    value_before_latest_rotation,
+    versions_not_yet_revocable,
 )
 from bridge.report.vault_status.documents import (
     INDEX,
     SECRETS,
     Index,
-    Page,
-    Rollout,
+    RolloutState,
+    RowPage,
     SecretStatus,
     ServiceStatus,
     TreeEntry,
     Version,
 )
-from bridge.report.vault_status.freed import freed_by
+from bridge.report.vault_status.freed import values_freed_by
 from bridge.report.vault_status.obstacles import Obstacle
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
 
-MAX_ANNOTATION = 512
+MAX_ANNOTATION_BYTES = 512
 """Bytes that Vault allows in a value of custom metadata."""
 
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
 _HOLD_NO_UPDATE = (Reason.RELEASE_ROLLED_BACK, Reason.KIND_UNKNOWN, Reason.HAND_MADE_IN_USE)
-_BLOCKED = {reason for reason in Reason if reason.family == Family.BLOCKED}
+_BLOCKED = {reason for reason in Reason if reason.family == ReasonFamily.BLOCKED}
 _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
 
 
 @dataclass(frozen=True, slots=True)
-class Projection:
+class StatusDocuments:
     """The documents and annotations that Vault should have.
 
     Attributes:
@@ -76,12 +76,12 @@ class Projection:
 
     documents: Mapping[str, Index | SecretStatus | RequestsStatus | None]
     annotations: Mapping[Source, str]
-    pages: Mapping[str, Page] = field(default_factory=dict)
+    pages: Mapping[str, RowPage] = field(default_factory=dict)
 
 
-def project(
+def build_status_documents(
     configured: Desired, world: World, plan: Plan, *, requests: RequestSettings | None = None
-) -> Projection:
+) -> StatusDocuments:
     """Return the status of an instance after a cycle.
 
     Args:
@@ -107,7 +107,7 @@ class _Entry:
     annotated: Source | None
 
 
-class Projector:
+class StatusDocumentBuilder:
     """Projects one cycle after another, and makes only those documents that a change can touch.
 
     Args:
@@ -116,22 +116,25 @@ class Projector:
 
     def __init__(self, *, annotates: bool = True) -> None:
         self._annotates = annotates
-        self._changes = Changes()
+        self._changes = ChangeTracker()
         self._entries: dict[str, _Entry] = {}
-        self._latest: _Projected | None = None
+        self._latest: _LatestBuild | None = None
 
-    def project(
+    def build(
         self,
         configured: Desired,
         world: World,
         plan: Plan,
         *,
         requests: RequestSettings | None = None,
-    ) -> Projection:
-        """Return the same as ``project``; an untouched result or document is the same object."""
+    ) -> StatusDocuments:
+        """Return the same as ``build_status_documents``.
+
+        An untouched result or document is the same object.
+        """
         latest, self._latest = self._latest, None  # after an error, nothing is reused
         if latest is None or latest.requests != requests:
-            latest, self._changes = None, Changes()
+            latest, self._changes = None, ChangeTracker()
         resolved_from = configured, world.swarm, world.vault.paths
         if latest and latest.resolved_from == resolved_from:
             desired = latest.desired
@@ -144,7 +147,7 @@ class Projector:
         if latest:
             names = changed_keys(latest.causes, causes) + changed_keys(latest.holds, holds)
             names += latest.pending ^ pending
-        group = self._changes.follow(desired, world, plan, set(map(secret_key, names)))
+        group = self._changes.changed_objects(desired, world, plan, set(map(secret_key, names)))
         if group is None:
             self._entries = _entries(desired, world, plan, plan.conditions, requests)
         elif group.keys:
@@ -158,7 +161,7 @@ class Projector:
         else:
             annotates = self._annotates
             projection = _assemble(desired, plan, self._entries, of_requests, annotates=annotates)
-        self._latest = _Projected(
+        self._latest = _LatestBuild(
             projection=projection,
             assembled_from=assembled_from,
             desired=desired,
@@ -172,7 +175,7 @@ class Projector:
 
     def _update(
         self,
-        group: Group,
+        group: LinkedObjects,
         desired: Desired,
         world: World,
         plan: Plan,
@@ -184,7 +187,7 @@ class Projector:
         conditions = [condition for condition in plan.conditions if condition.name in names]
         # A shared secret links most of the swarm, so selecting a part would save nothing.
         if not group.shared_secrets:
-            basis = self._changes.basis_of(group)
+            basis = self._changes.dependencies_of(group)
             linked = basis.secrets
             secrets = tuple(secret for secret in desired.secrets if secret.name in linked)
             desired = replace(desired, secrets=secrets)
@@ -193,10 +196,10 @@ class Projector:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class _Projected:
-    """The latest projection, with the inputs that ``Changes`` does not follow."""
+class _LatestBuild:
+    """The latest projection, with the inputs that ``ChangeTracker`` does not follow."""
 
-    projection: Projection
+    projection: StatusDocuments
     assembled_from: object
     desired: Desired
     resolved_from: object
@@ -214,16 +217,16 @@ def _entries(
     requests: RequestSettings | None,
 ) -> dict[str, _Entry]:
     """Return the entries of those conditions that are about a secret, by name."""
-    inbox = advice.Requests(requests, desired.instance, world.swarm.pauses) if requests else None
+    inbox = advice.RequestPath(requests, desired.instance, world.swarm.pauses) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
     causes, holds = _causes(plan), _holds_of_rotations(plan)
     pending = secrets_with_pending_step(plan)
     entries = {}
     for condition in conditions:
         name = condition.name
-        versions = world.swarm.mirrors_of(desired.instance, name)
+        versions = world.swarm.versions_of(desired.instance, name)
         if name in secrets or versions:
-            secret = _Secret(
+            secret = _SecretInCycle(
                 condition,
                 secrets.get(name),
                 versions,
@@ -246,19 +249,19 @@ def _assemble(
     of_requests: Mapping[str, RequestsStatus],
     *,
     annotates: bool,
-) -> Projection:
+) -> StatusDocuments:
     documents: dict[str, SecretStatus | None] = {}
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
     summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
     unresolved: dict[str, str] = {}
     instance_holds = unshown_instance_holds(plan.conditions, plan.holds)
-    rows = [pages.measure(pages.instance_row(hold)) for hold in instance_holds]
+    rows = [pages.measure_row(pages.instance_row(hold)) for hold in instance_holds]
     for condition in plan.conditions:
         name = condition.name
         entry = entries.get(name)
         if entry is None:
             unresolved[name] = condition.reason
-            rows.append(pages.measure(pages.unresolved_row(condition)))
+            rows.append(pages.measure_row(pages.unresolved_row(condition)))
             continue
         documents[SECRETS + name] = entry.status
         if entry.row:
@@ -271,7 +274,7 @@ def _assemble(
         TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
         for tree in desired.trees
     )
-    return Projection(
+    return StatusDocuments(
         {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
         {source: _annotation(by_name) for source, by_name in summaries.items()},
         pages.paginate_measured(rows) if all(documents.values()) else {},
@@ -300,23 +303,23 @@ def _annotation(statuses: Mapping[str, SecretStatus]) -> str:
     text, *others = {status.summary for status in statuses.values()}
     if others:
         # Good news last, where the limit cuts.
-        ordered = sorted(statuses.items(), key=lambda item: _is_good_news(item[1]))
+        ordered = sorted(statuses.items(), key=lambda item: _is_settled_and_clean(item[1]))
         text = " | ".join(f"{name}: {status.summary}" for name, status in ordered)
-    if len(text.encode()) <= MAX_ANNOTATION:
+    if len(text.encode()) <= MAX_ANNOTATION_BYTES:
         return text
-    return text.encode()[: MAX_ANNOTATION - 3].decode(errors="ignore") + "..."
+    return text.encode()[: MAX_ANNOTATION_BYTES - 3].decode(errors="ignore") + "..."
 
 
-def _is_good_news(status: SecretStatus) -> bool:
+def _is_settled_and_clean(status: SecretStatus) -> bool:
     is_settled = status.state == State.SYNCED and status.rollout == "idle"
     return is_settled and status.former != "in use" and not status.overdue
 
 
 @dataclass(frozen=True, slots=True)
-class _Secret:
+class _SecretInCycle:
     """One secret in one cycle; ``desired`` is None if it has left the configuration.
 
-    ``world`` may hold only its group, and ``Changes`` must follow whatever is read from it.
+    ``world`` may hold only its group, and ``ChangeTracker`` must follow whatever is read from it.
     """
 
     condition: Condition
@@ -325,7 +328,7 @@ class _Secret:
     world: World
     cause: Reason | None
     holds: Sequence[Hold] = field(kw_only=True)
-    requests: advice.Requests | None = field(kw_only=True)
+    requests: advice.RequestPath | None = field(kw_only=True)
     configured: Collection[str] = field(kw_only=True)
     has_pending_step: bool = field(kw_only=True)
     guesses_workers: bool = field(kw_only=True)
@@ -340,16 +343,18 @@ class _Secret:
 
     @property
     def was_read(self) -> bool:
-        document = self.world.vault.at(self.source)
-        unknown = isinstance(document, Unreadable) and (document == NOT_YET or document.everywhere)
+        document = self.world.vault.result_for(self.source)
+        unknown = isinstance(document, Unreadable) and (
+            document == NOT_READ_YET or document.everywhere
+        )
         return self.desired is None or not unknown
 
     def entry(self, plan: Plan) -> _Entry:
         status = self.status(plan) if self.was_read else None
-        exists = self.desired and isinstance(self.world.vault.at(self.source), KvDocument)
+        exists = self.desired and isinstance(self.world.vault.result_for(self.source), KvDocument)
         return _Entry(
             status=status,
-            row=pages.measure(pages.row_of(self.condition.name, status)) if status else None,
+            row=pages.measure_row(pages.row_of(self.condition.name, status)) if status else None,
             paths=tuple(dict.fromkeys(self.paths())),
             annotated=self.source if exists else None,
         )
@@ -367,7 +372,7 @@ class _Secret:
     def status(self, plan: Plan) -> SecretStatus:
         """Return the secret's document."""
         status, waits_for = self._with_hand_made(*self._status(plan))
-        reader = advice.VaultReader(
+        reader = advice.VaultUserAdviser(
             self.condition, self.desired, self._restorable_version(), self.requests
         )
         awaited = [obstacle.steps for obstacle in waits_for[: wording.MAX_OBSTACLES]]
@@ -376,7 +381,7 @@ class _Secret:
         if aliases and self.condition.reason in NOT_CONFIGURED:
             summary = f"only the leftover alias {', '.join(aliases)} has this path's value"
             status = replace(status, summary=summary, cause=Reason.ALIAS_UNMANAGED)
-            steps = reader.worded((alias_removal(aliases),))
+            steps = reader.advice_from_steps((alias_removal_step(aliases),))
         return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
     def _with_hand_made(
@@ -393,7 +398,7 @@ class _Secret:
             status = replace(status, before_since="in use")
         if status.rollout != "idle":
             return status, waits_for
-        obstacle = obstacles.of_hand_made_uses(condition)
+        obstacle = obstacles.hand_made_uses_obstacle(condition)
         status = replace(
             status, rollout="held" if obstacle.holds else "idle", summary=obstacle.text
         )
@@ -427,23 +432,23 @@ class _Secret:
             seen=kv_version,
             complete=_version(complete) if complete else None,
             failed=tuple(map(_version, failed)),
-            former=former_value(reached, self.versions, swarm),
+            former=former_value_state(reached, self.versions, swarm),
             kind=condition.kind,
-            since=_since(current),
-            before_since=value_before_since(reached, self.versions, swarm),
+            since=_content_origin(current),
+            before_since=value_before_latest_rotation(reached, self.versions, swarm),
             through=current.since.through if current and current.since else None,
             fields=self._fields(),
-            resumes=self._resumes(current),
+            resumes=self._resume_time(current),
             certificates=valid_certificates(self.versions),
             created=_time(condition.created),
             overdue=condition.overdue,
             overdue_at=_time(condition.overdue_at),
             expires=_time(_expiry(condition, swarm.as_of)),
-            cause=condition.innermost,
+            cause=condition.root_reason,
             error=self._error(),
             replaced=replaced_number(reached, self.versions),
-            answers=tuple(self._answers(complete, current)),
-            lost=condition.lost,
+            answers=tuple(self._answered_requests(complete, current)),
+            lost=condition.has_lost_credential,
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
@@ -460,7 +465,9 @@ class _Secret:
             status,
             vault_name=current.name.docker_name if current else None,
             running_name=running.docker_name if running else None,
-            freed=freed_by(reached, self.versions, self.world.swarm) if reached and is_free else (),
+            freed=values_freed_by(reached, self.versions, self.world.swarm)
+            if reached and is_free
+            else (),
         )
 
     def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
@@ -471,7 +478,7 @@ class _Secret:
         failure = self._failure(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
         is_issuing = self.source.leased and is_due
-        summary = wording.summary(
+        summary = wording.secret_summary(
             status,
             failure,
             reason,
@@ -480,9 +487,11 @@ class _Secret:
             is_issuing=is_issuing,
             name=current.name if current else None,
         )
-        summary += wording.hidden_failures(condition)
+        summary += wording.hidden_failures_suffix(condition)
         summary += (
-            wording.overdue(status) + wording.still_valid(status) + wording.warnings(condition)
+            wording.overdue_suffix(status)
+            + wording.valid_certificates_suffix(status)
+            + wording.credential_warnings_suffix(condition)
         )
         return replace(status, summary=summary)
 
@@ -496,7 +505,7 @@ class _Secret:
         message = self.condition.message
         return next((s.error for s in self.condition.services if s.message == message), "")
 
-    def _answers(
+    def _answered_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
     ) -> Iterator[Version]:
         """Yield the last request that the newest, the complete and each failed generation answer.
@@ -504,12 +513,15 @@ class _Secret:
         The rule is that by which the bridge issues them, so `wait` cannot disagree with it.
         """
         path = self.rotate_on
-        document = self.world.vault.at(path) if path else None
+        document = self.world.vault.result_for(path) if path else None
         if path is None or not isinstance(document, KvDocument):
             return
         for version in (v for v in self.versions if v in (complete, newest) or v.failed_services):
             for number in sorted(document.versions, reverse=True):
-                if rotation_request(path, replace(document, current=number), version) is None:
+                if (
+                    unanswered_rotation_request(path, replace(document, current=number), version)
+                    is None
+                ):
                     yield Version(version.identity.version, document.versions[number].created)
                     break
 
@@ -530,17 +542,17 @@ class _Secret:
         self, current: SecretVersion | None, reached: SecretVersion | None
     ) -> list[Obstacle]:
         swarm = self.world.swarm
-        waits_for = list(obstacles.of_services(self.condition, swarm))
+        waits_for = list(obstacles.service_obstacles(self.condition, swarm))
         if current and self.desired and self.condition.state == State.SYNCED:
-            waits_for += obstacles.of_untried(current, self.desired, swarm)
-            waits_for += obstacles.of_crash_loop(current, swarm)
-        if reached and (former := unretired(reached, self.versions, swarm)):
-            waits_for += obstacles.of_former(reached, former, swarm, self.configured)
+            waits_for += obstacles.untried_service_obstacles(current, self.desired, swarm)
+            waits_for += obstacles.crash_loop_obstacles(current, swarm)
+        if reached and (former := versions_not_yet_revocable(reached, self.versions, swarm)):
+            waits_for += obstacles.former_version_obstacles(reached, former, swarm, self.configured)
         if reached and self.guesses_workers:
-            waits_for += obstacles.of_guessed_workers(reached, swarm)
-        return [*waits_for, *obstacles.of_jobs_at_zero(self.condition, swarm)]
+            waits_for += obstacles.guessed_worker_notes(reached, swarm)
+        return [*waits_for, *obstacles.jobs_at_zero_notes(self.condition, swarm)]
 
-    def _resumes(self, current: SecretVersion | None) -> str | None:
+    def _resume_time(self, current: SecretVersion | None) -> str | None:
         temporary = {Reason.WINDOW_CLOSED}
         if current and not current.blocked:
             temporary |= _BLOCKED  # the backoff of an earlier version, which this one may cure
@@ -566,7 +578,7 @@ class _Secret:
         reasons = (service.reason for service in self.condition.services)
         return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None
 
-    def _rollout(self, waits_for: Sequence[Obstacle]) -> Rollout:
+    def _rollout(self, waits_for: Sequence[Obstacle]) -> RolloutState:
         parts: list[Condition | ServiceCondition] = [self.condition, *self.condition.services]
         moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
         if moving or self.has_pending_step or self.cause == Reason.NEW_VERSION:
@@ -579,11 +591,11 @@ class _Secret:
         if current is None or not (ids := current.failed_services):
             return ""
         failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
-        if swarm.failure_on_removed(current) is not None and not failed:
+        if swarm.failure_on_removed_service(current) is not None and not failed:
             return f"{current.name} failed on a service that was removed since"
         users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
         users |= {service.id for service in swarm.services_by_secret.get(current.id, ())}
-        return wording.failure(
+        return wording.failure_summary(
             current.name,
             sorted(service.name for service in failed),
             rolled_back=not users if "" in ids else users.isdisjoint(ids),
@@ -592,7 +604,7 @@ class _Secret:
     def _restorable_version(self) -> int | None:
         """Return an earlier good version that tasks still use, so it was hardly revoked."""
         vault, used = self.world.vault, self.world.swarm.used_ids
-        document = vault.at(self.source)
+        document = vault.result_for(self.source)
         if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
             return None
         readable = self.source.versions(document, vault.as_of)
@@ -606,7 +618,7 @@ class _Secret:
 
 
 def _current_kv_version(source: Source, vault: VaultView) -> Version | None:
-    document = vault.at(source)
+    document = vault.result_for(source)
     if not isinstance(document, KvDocument) or document.current not in document.versions:
         return None
     return Version(document.current, document.versions[document.current].created)
@@ -617,9 +629,9 @@ def _expiry(condition: Condition, now: float) -> float | None:
     lease = condition.running_lease
     if lease is None:
         return None
-    if condition.lost and (lease.hard_end or now) > now:
+    if condition.has_lost_credential and (lease.hard_end or now) > now:
         return None  # it has stopped working early, at an unknown time
-    if lease.ending == Ending.EXPIRY:
+    if lease.invalidated_by == InvalidatedBy.EXPIRY:
         return lease.hard_end or lease.lease_ends
     # Each lookup gives a slightly different time, and each would be written.
     return lease.hard_end and lease.hard_end // 60 * 60
@@ -633,7 +645,7 @@ def _version(version: SecretVersion) -> Version:
     return Version(version.identity.version, version.identity.created)
 
 
-def _since(version: SecretVersion | None) -> Version | None:
+def _content_origin(version: SecretVersion | None) -> Version | None:
     if version is None or version.since is None:
         return None
     return Version(version.since.version, version.since.created)
@@ -641,3 +653,8 @@ def _since(version: SecretVersion | None) -> Version | None:
 
 def _path(source: Source) -> str:
     return f"{source.mount}/{source.place}"
+
+
+# Former names, which are released.
+Projection = StatusDocuments
+project = build_status_documents

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.model.configuration.settings import VaultSettings
-from bridge.model.stored.vault_requests import KEPT_FOR, Answer, RequestLog
+from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer, RequestLog
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.vault.policy_rule import Rule
 
 REQUESTS = "requests"
@@ -28,7 +28,7 @@ class RequestsStatus:
     state: str
     message: str
     summary: str
-    answers: tuple[Answer, ...]
+    answers: tuple[RequestAnswer, ...]
 
 
 def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | None:
@@ -46,12 +46,16 @@ def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | N
     )
 
 
-def _summary(answers: tuple[Answer, ...]) -> str:
+def _summary(answers: tuple[RequestAnswer, ...]) -> str:
     if not answers:
         return ""
     *earlier, latest = answers
-    since = moment(latest.at) - KEPT_FOR
-    lost = [answer for answer in earlier if answer.is_for_lost and moment(answer.at) > since]
+    since = parse_seconds(latest.at) - OLD_ANSWER_SECONDS
+    lost = [
+        answer
+        for answer in earlier
+        if answer.is_for_dropped_versions and parse_seconds(answer.at) > since
+    ]
     return " ".join(map(answer_line, (*lost, latest)))
 
 
@@ -70,7 +74,7 @@ def _state(log: RequestLog, *, configured: bool, has_state: bool) -> tuple[str, 
     return "Reading", ""
 
 
-def answer_line(answer: Answer) -> str:
+def answer_line(answer: RequestAnswer) -> str:
     """Return an answer in one line."""
     details = ", by ".join(filter(None, (answer.request, answer.by)))
     subject = f"Request {answer.version}" + (f" ({details})" if details else "")

@@ -8,7 +8,7 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.sources.kv.source import KvPath
 
 
-def bridge_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
+def status_writer_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     """Return the bridge's rules, which leave the status of other instances out."""
     status = vault.status
     if status is None:
@@ -36,7 +36,7 @@ def bridge_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     )
 
 
-def reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
+def status_reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     """Return the rules for ``list``, ``wait`` and the status. None gives access to a value."""
     status, trigger = vault.status, vault.trigger
     if status is None:
@@ -71,3 +71,8 @@ def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
     sources = desired.sources if requests else [secret.source for secret in desired.secrets]
     trees = {f"{tree.place.mount}/metadata/{tree.place.place}*": True for tree in desired.trees}
     return trees | {f"{s.mount}/metadata/{s.path}": False for s in sources if isinstance(s, KvPath)}
+
+
+# Former names, which are released.
+bridge_rules = status_writer_rules
+reader_rules = status_reader_rules

@@ -13,27 +13,27 @@ from enum import StrEnum
 from bridge import encode
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format, Tree
-from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_AWAY, Reason
+from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason
 from bridge.model.text.masking import mask_stored_text
-from bridge.model.text.times import largest_unit, moment
+from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
     SECRETS,
-    Former,
-    Freed,
-    Heartbeat,
+    FormerValueState,
+    FreedValue,
+    HeartbeatDocument,
     Index,
     SecretStatus,
     Version,
 )
-from bridge.report.vault_status.explanation import ASK, explained, with_cause
+from bridge.report.vault_status.explanation import ASK_OPERATORS, summary_with_message, with_cause
 from bridge.sources.kv.source import KvPrefix
 
-LEEWAY = 15.0
+HEARTBEAT_LEEWAY = 15.0
 """Seconds by which a heartbeat may be late, or ahead of the clock of the Vault node queried."""
 
-RECENT = 300.0
+RECENT_WRITE_SECONDS = 300.0
 """Seconds after which a version is probably not the one that the user believes to have written."""
 
 _RESTARTING = {
@@ -43,7 +43,7 @@ _RESTARTING = {
 """The words for a heartbeat's state while it is new. `deploy` also restarts the engine's proxy."""
 
 
-class Result(StrEnum):
+class WaitResult(StrEnum):
     """The result for one secret or one instance."""
 
     DONE = "done"
@@ -56,60 +56,61 @@ class Result(StrEnum):
 
 
 EXIT_CODES = {
-    Result.DONE: Exit.DONE,
-    Result.SKIPPED: Exit.DONE,
-    Result.ROLLING: Exit.HELD,
-    Result.HELD: Exit.HELD,
-    Result.UNCONFIRMED: Exit.UNREACHABLE,
-    Result.AWAY: Exit.UNREACHABLE,
-    Result.FAILED: Exit.ROLL_FAILED,
+    WaitResult.DONE: Exit.DONE,
+    WaitResult.SKIPPED: Exit.DONE,
+    WaitResult.ROLLING: Exit.HELD,
+    WaitResult.HELD: Exit.HELD,
+    WaitResult.UNCONFIRMED: Exit.UNREACHABLE,
+    WaitResult.AWAY: Exit.UNREACHABLE,
+    WaitResult.FAILED: Exit.ROLL_FAILED,
 }
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class WaitVerdict:
     """A result with its explanation.
 
     Attributes:
         lasted: Seconds for which the result is known to have applied.
         ends_in: Seconds until a hold lifts by itself, if that is known.
         reached: Whether all tasks have the version, so that only the former value is awaited.
-        frees: The words for the value that may be revoked now, such as ``v6``; else empty.
-        freed: Each value that may be revoked, where ``frees`` has only the last one's number;
-            empty if the bridge does not list them.
+        revocable_value_text: The words for the value that may be revoked now, such as ``v6``; else
+            empty.
+        freed: Each value that may be revoked, where ``revocable_value_text`` has only the last
+            one's number; empty if the bridge does not list them.
         docker_name: The Docker secret that tasks have, unless the number says it all.
         keep_former: Whether the former value must stay valid unless the result is ``DONE``.
         is_imminent: Whether another verdict usually follows within moments.
-        advances: Whether a service rolls, bakes, or waits for its turn.
+        is_advancing: Whether a service rolls, bakes, or waits for its turn.
         steps: ``to_do`` with each step as a line; empty if it is not split.
         at_first: The progress to show in place of ``message`` until the result has lasted.
     """
 
-    result: Result
+    result: WaitResult
     message: str
     to_do: str = ""
     lasted: float = 0.0
     ends_in: float | None = None
     reached: bool = field(default=False, kw_only=True)
-    frees: str = field(default="", kw_only=True)
-    freed: tuple[Freed, ...] = field(default=(), kw_only=True)
+    revocable_value_text: str = field(default="", kw_only=True)
+    freed: tuple[FreedValue, ...] = field(default=(), kw_only=True)
     docker_name: str | None = field(default=None, kw_only=True)
     keep_former: bool = field(default=True, kw_only=True)
     is_imminent: bool = field(default=False, kw_only=True)
-    advances: bool = field(default=False, kw_only=True, compare=False)
+    is_advancing: bool = field(default=False, kw_only=True, compare=False)
     steps: tuple[str, ...] = field(default=(), kw_only=True)
     at_first: str = field(default="", kw_only=True, compare=False)
 
 
-UPDATING = Verdict(
-    Result.UNCONFIRMED,
+UPDATING = WaitVerdict(
+    WaitResult.UNCONFIRMED,
     "the bridge is bringing its status up to date",
     "try again in a minute; if it lasts, tell the swarm's operators",
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Goal:
+class WaitGoal:
     """The version and state that ``wait`` waits for.
 
     Attributes:
@@ -132,18 +133,20 @@ class Goal:
     @property
     def is_recent(self) -> bool:
         """Whether ``wanted`` may be the write that the user has just made."""
-        return self.age is None or self.age <= RECENT
+        return self.age is None or self.age <= RECENT_WRITE_SECONDS
 
     @property
-    def subject(self) -> str:
+    def awaited_text(self) -> str:
         """The words for what is awaited."""
         if self.is_request:
             return f"the credential requested at {self.path}"
         return f"v{self.wanted.version} of {self.path}"
 
+    subject = awaited_text  # released name
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Instance:
+class InstanceDocuments:
     """The documents of one instance; None for those that are missing or not understood.
 
     Attributes:
@@ -154,7 +157,7 @@ class Instance:
     """
 
     folder: str
-    heartbeat: Heartbeat | None
+    heartbeat: HeartbeatDocument | None
     age: float
     answered: bool
     index: Index | None
@@ -162,15 +165,15 @@ class Instance:
     now: float = 0.0
 
 
-def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
+def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, WaitVerdict]:
     """Return a verdict by secret, or under the empty name one on the whole instance.
 
     The result is empty if a running instance does not mirror the path.
     """
     heartbeat, index = instance.heartbeat, instance.index
-    absence = judge_absence(instance)
+    absence = absent_bridge_verdict(instance)
     if heartbeat is None or index is None or not heartbeat.vouches_for(INDEX):
-        return {"": absence or judge_outdated(heartbeat, INDEX)}
+        return {"": absence or outdated_document_verdict(heartbeat, INDEX)}
     if absence:
         if (
             instance.secrets
@@ -178,38 +181,42 @@ def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
             or any(_covering_trees(goal.path, index))
         ):
             return {"": absence}
-        return {"": Verdict(Result.SKIPPED, "it is away, and did not mirror this path")}
+        return {"": WaitVerdict(WaitResult.SKIPPED, "it is away, and did not mirror this path")}
     verdicts = {
         **dict(_expected_secrets(goal.path, index)),
-        **_judge_secrets(goal, instance, heartbeat),
+        **_verdicts_by_secret(goal, instance, heartbeat),
     }
     if not instance.answered and (verdicts or any(_covering_trees(goal.path, index))):
-        to_do = f"{ASK} see whether it runs, and logs `trigger_unreadable`"
+        to_do = f"{ASK_OPERATORS} see whether it runs, and logs `trigger_unreadable`"
         message = "the bridge has not answered yet"
-        return {"": Verdict(Result.UNCONFIRMED, message, to_do, is_imminent=True)}
+        return {"": WaitVerdict(WaitResult.UNCONFIRMED, message, to_do, is_imminent=True)}
     return verdicts
 
 
-def judge_absence(instance: Instance) -> Verdict | None:
+def absent_bridge_verdict(instance: InstanceDocuments) -> WaitVerdict | None:
     """Return why no document of an instance can be trusted; None if its bridge runs."""
     heartbeat = instance.heartbeat
     if heartbeat is None:
-        return Verdict(Result.AWAY, "it has no readable heartbeat", _retirement_advice(instance))
-    late = instance.age - heartbeat.interval - LEEWAY
+        return WaitVerdict(
+            WaitResult.AWAY, "it has no readable heartbeat", _retirement_advice(instance)
+        )
+    late = instance.age - heartbeat.interval - HEARTBEAT_LEEWAY
     if heartbeat.state != "Running":
         to_do = "" if heartbeat.state == "Conflict" else _retirement_advice(instance)
         message = f"{heartbeat.state}: {heartbeat.message}"
         at_first = _RESTARTING.get(heartbeat.state, "")
-        return Verdict(Result.AWAY, message, to_do, instance.age, at_first=at_first)
+        return WaitVerdict(WaitResult.AWAY, message, to_do, instance.age, at_first=at_first)
     if late > 0:
-        message = f"no heartbeat from {heartbeat.host} for {largest_unit(instance.age)}"
-        return Verdict(Result.AWAY, message, _retirement_advice(instance), late)
-    if instance.age < -LEEWAY:
-        return Verdict(Result.AWAY, "its heartbeat is dated in the future: check Vault's clocks")
+        message = f"no heartbeat from {heartbeat.host} for {rounded_duration_text(instance.age)}"
+        return WaitVerdict(WaitResult.AWAY, message, _retirement_advice(instance), late)
+    if instance.age < -HEARTBEAT_LEEWAY:
+        return WaitVerdict(
+            WaitResult.AWAY, "its heartbeat is dated in the future: check Vault's clocks"
+        )
     return None
 
 
-def _retirement_advice(instance: Instance) -> str:
+def _retirement_advice(instance: InstanceDocuments) -> str:
     commands = "; ".join(
         encode.shell("vault", "kv", "metadata", "delete", f"{instance.folder}/{key}")
         for key in (HEARTBEAT, INDEX)
@@ -217,12 +224,12 @@ def _retirement_advice(instance: Instance) -> str:
     return f"tell the swarm's operators. Only if that swarm is gone for good: `{commands}`"
 
 
-def judge_outdated(heartbeat: Heartbeat | None, key: str) -> Verdict:
+def outdated_document_verdict(heartbeat: HeartbeatDocument | None, key: str) -> WaitVerdict:
     """Return why a document is unusable: it is missing, or the heartbeat does not vouch for it."""
     if heartbeat is None or heartbeat.vouches_for(key):
-        return Verdict(Result.AWAY, f"the document {key} is missing or not understood")
+        return WaitVerdict(WaitResult.AWAY, f"the document {key} is missing or not understood")
     if heartbeat.message:
-        return Verdict(Result.AWAY, f"its status is outdated: {heartbeat.message}")
+        return WaitVerdict(WaitResult.AWAY, f"its status is outdated: {heartbeat.message}")
     return UPDATING
 
 
@@ -238,90 +245,101 @@ def _covering_trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
             mirror_all=entry.mirror_all,
         )
         relative = path.removeprefix(entry.folder)
-        if relative != path and tree.has(relative):
+        if relative != path and tree.includes(relative):
             yield tree, tree.name_of(relative)
 
 
-def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, Verdict]]:
+def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
     """Yield the secrets that trees will make of a path once they have listed it."""
     for tree, name in _covering_trees(path, index):
         if name in index.unresolved or (tree.mirror_all and path not in index.paths):
             reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
             if reason in (None, Reason.LABEL_MISTAKEN, Reason.PATH_MISSING, Reason.LOOKING_AGAIN):
-                yield name, Verdict(Result.UNCONFIRMED, "its tree has not listed the path yet")
+                yield (
+                    name,
+                    WaitVerdict(WaitResult.UNCONFIRMED, "its tree has not listed the path yet"),
+                )
             else:
-                result = Result.AWAY if reason in VAULT_AWAY else Result.HELD
-                yield name, Verdict(result, f"its tree does not mirror the path ({reason})")
+                result = WaitResult.AWAY if reason in VAULT_UNAVAILABLE else WaitResult.HELD
+                yield name, WaitVerdict(result, f"its tree does not mirror the path ({reason})")
 
 
-def changes_a_value(goal: Goal, instance: Instance) -> bool:
+def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
     """Return whether the wanted version replaces, or may replace, a value in an instance."""
     statuses = filter(None, instance.secrets.values())
     return any(_replaces_a_value(goal, status) for status in statuses)
 
 
-def _replaces_a_value(goal: Goal, status: SecretStatus) -> bool:
-    former = _former(goal, status)
+def _replaces_a_value(goal: WaitGoal, status: SecretStatus) -> bool:
+    former = _former_value_state(goal, status)
     if former == "none":
         return _was_pruned(status)  # as when an alias has taken the name of a hand-made secret
     return former != "unchanged"
 
 
-def _judge_secrets(goal: Goal, instance: Instance, heartbeat: Heartbeat) -> dict[str, Verdict]:
+def _verdicts_by_secret(
+    goal: WaitGoal, instance: InstanceDocuments, heartbeat: HeartbeatDocument
+) -> dict[str, WaitVerdict]:
     # One field of a path may stay, such as a user name, as long as another one has changed.
     changed = goal.changed_elsewhere or changes_a_value(goal, instance)
     verdicts = {}
     for name, status in instance.secrets.items():
         if status is None or not heartbeat.vouches_for(SECRETS + name):
-            verdicts[name] = judge_outdated(heartbeat, SECRETS + name)
+            verdicts[name] = outdated_document_verdict(heartbeat, SECRETS + name)
             continue
-        verdict = _judge_secret(goal, status, changed=changed)
-        if status.resumes and verdict.result == Result.HELD and not _is_superseded(goal, status):
-            verdict = replace(verdict, ends_in=moment(status.resumes) - instance.now)
+        verdict = _secret_verdict(goal, status, changed=changed)
+        if (
+            status.resumes
+            and verdict.result == WaitResult.HELD
+            and not _is_superseded(goal, status)
+        ):
+            verdict = replace(verdict, ends_in=parse_seconds(status.resumes) - instance.now)
         verdicts[name] = replace(verdict, keep_former=not (status.lost or status.unrevoked))
     return verdicts
 
 
-def _judge_unfollowed(goal: Goal, status: SecretStatus) -> Verdict | None:
+def _unfollowed_path_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
     """Return the verdict on a secret that no longer follows the path; None if it does."""
     moved = goal.current is not None and goal.path not in (status.source, status.rotate_on)
     if status.reason == Reason.LEASE_ENDING and status.cause in NOT_CONFIGURED:
-        return _verdict_from_status(Result.HELD, status)
+        return _verdict_from_status(WaitResult.HELD, status)
     if status.reason in NOT_CONFIGURED and status.cause == Reason.ALIAS_UNMANAGED:
-        return Verdict(Result.HELD, status.summary, status.to_do)
+        return WaitVerdict(WaitResult.HELD, status.summary, status.to_do)
     if moved or status.reason in NOT_CONFIGURED:
         message = "tasks use this path's value, but the bridge no longer follows it"
-        return Verdict(Result.HELD, message, f"{ASK} configure the path again")
+        return WaitVerdict(WaitResult.HELD, message, f"{ASK_OPERATORS} configure the path again")
     return None
 
 
-def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
-    if unfollowed := _judge_unfollowed(goal, status):
+def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> WaitVerdict:
+    if unfollowed := _unfollowed_path_verdict(goal, status):
         return unfollowed
     if goal.current and status.seen != goal.current:
         if goal.path == status.rotate_on:
-            return _judge_unseen("the request", status)
-        return _judge_unseen(status.name_of_write(goal.current.version), status)
+            return _unread_version_verdict("the request", status)
+        return _unread_version_verdict(status.unmirrored_version_name(goal.current.version), status)
     superseded = _is_superseded(goal, status)
     complete = _matches(goal, status, status.complete)
     if not complete and _has_failed(goal, status):
-        return _judge_failed(goal, status)
+        return _failed_version_verdict(goal, status)
     if superseded:
-        return _judge_superseded(goal, status, complete=complete)
+        return _superseded_version_verdict(goal, status, complete=complete)
     if complete:
-        verdict = _judge_complete(goal, status, changed=changed)
-        freed = status.freed if verdict.frees else ()
+        verdict = _complete_rotation_verdict(goal, status, changed=changed)
+        freed = status.freed if verdict.revocable_value_text else ()
         return replace(verdict, freed=freed, docker_name=status.running_name)
-    return _judge_incomplete(goal, status)
+    return _incomplete_rotation_verdict(goal, status)
 
 
-def _judge_failed(goal: Goal, status: SecretStatus) -> Verdict:
+def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
     """Judge a failed version. Waiting cannot cure it, so its verdict always has a step."""
     has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
     if _is_superseded(goal, status) or has_successor:
-        message = f"{status.name_of_write(goal.wanted.version)} failed; now {status.summary}"
-        return Verdict(Result.FAILED, message, _step_to_newest(goal, status))
-    verdict = _verdict_from_status(Result.FAILED, status)
+        message = (
+            f"{status.unmirrored_version_name(goal.wanted.version)} failed; now {status.summary}"
+        )
+        return WaitVerdict(WaitResult.FAILED, message, _step_to_newest(goal, status))
+    verdict = _verdict_from_status(WaitResult.FAILED, status)
     if verdict.to_do:
         return verdict
     # A status has no steps while services are still being rolled back.
@@ -330,13 +348,13 @@ def _judge_failed(goal: Goal, status: SecretStatus) -> Verdict:
     return replace(verdict, to_do=f"find the cause in the service's log, then {remedy}")
 
 
-def _step_to_newest(goal: Goal, status: SecretStatus) -> str:
+def _step_to_newest(goal: WaitGoal, status: SecretStatus) -> str:
     if goal.current is None:  # a role's path needs the number
         return f"wait for the newest credential: --version {status.vault_version}"
     return "wait for the current version: leave out --version"
 
 
-def _has_failed(goal: Goal, status: SecretStatus) -> bool:
+def _has_failed(goal: WaitGoal, status: SecretStatus) -> bool:
     failed = [version for version in status.failed if _matches(goal, status, version)]
     if goal.path == status.rotate_on and status.rollout != "held":
         # A failed credential is followed by another, which may yet fulfil the same request.
@@ -344,22 +362,22 @@ def _has_failed(goal: Goal, status: SecretStatus) -> bool:
     return bool(failed)
 
 
-def _is_superseded(goal: Goal, status: SecretStatus) -> bool:
+def _is_superseded(goal: WaitGoal, status: SecretStatus) -> bool:
     is_earlier = goal.path == status.source and goal.current not in (None, goal.wanted)
     return is_earlier and not _has_current_content(goal, status)
 
 
-def _has_current_content(goal: Goal, status: SecretStatus) -> bool:
+def _has_current_content(goal: WaitGoal, status: SecretStatus) -> bool:
     """Return whether the wanted version and all after it have the same content."""
     if status.since is None or goal.current is None or status.seen != goal.current:
         return False
     if goal.path == status.rotate_on:
         return False  # `since` counts credentials, and the goal counts requests
     in_order = status.since.version <= goal.wanted.version <= goal.current.version
-    return in_order and moment(status.since.created) <= moment(goal.wanted.created)
+    return in_order and parse_seconds(status.since.created) <= parse_seconds(goal.wanted.created)
 
 
-def _former(goal: Goal, status: SecretStatus) -> Former:
+def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueState:
     """Return the state of the value that the rotation to the wanted version replaces."""
     if status.since is None or not _has_current_content(goal, status):
         return status.former
@@ -383,7 +401,7 @@ def _belongs_to_rotation(repeat: Version, status: SecretStatus) -> bool:
     return repeat.version <= status.through
 
 
-def _matches(goal: Goal, status: SecretStatus, version: Version | None) -> bool:
+def _matches(goal: WaitGoal, status: SecretStatus, version: Version | None) -> bool:
     if version is None:
         return False
     if goal.path == status.rotate_on:
@@ -395,47 +413,62 @@ def _matches(goal: Goal, status: SecretStatus, version: Version | None) -> bool:
 
 def _answers_request(credential: Version, request: Version, status: SecretStatus) -> bool:
     if status.answers is None:  # an older bridge leaves only the time of issue to go by
-        return moment(credential.created) > moment(request.created)
+        return parse_seconds(credential.created) > parse_seconds(request.created)
     answered = (answer for answer in status.answers if answer.version == credential.version)
-    return any(moment(answer.created) >= moment(request.created) for answer in answered)
+    return any(
+        parse_seconds(answer.created) >= parse_seconds(request.created) for answer in answered
+    )
 
 
-def _judge_unseen(unseen: str, status: SecretStatus) -> Verdict:
+def _unread_version_verdict(unseen: str, status: SecretStatus) -> WaitVerdict:
     """Judge a document that predates the current version: most of its holds do too."""
-    if status.reason in VAULT_AWAY:
-        return _verdict_from_status(Result.AWAY, status)
+    if status.reason in VAULT_UNAVAILABLE:
+        return _verdict_from_status(WaitResult.AWAY, status)
     if status.reason in (Reason.PERMISSION_DENIED, Reason.VAULT_REFUSED):
-        return _verdict_from_status(Result.HELD, status)
-    return Verdict(Result.UNCONFIRMED, f"the bridge has not seen {unseen} yet")
+        return _verdict_from_status(WaitResult.HELD, status)
+    return WaitVerdict(WaitResult.UNCONFIRMED, f"the bridge has not seen {unseen} yet")
 
 
-def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Verdict:
+def _superseded_version_verdict(
+    goal: WaitGoal, status: SecretStatus, *, complete: bool
+) -> WaitVerdict:
     """Judge an earlier version. A later one may bring the former value back, so none is unused."""
     if complete and status.rollout == "held" and not goal.until_unused:
-        return Verdict(Result.DONE, status.summary)  # the status's advice is on the later version
-    message = f"{status.name_of_write(goal.wanted.version)} is superseded: {status.summary}"
-    return Verdict(Result.HELD, message, _step_to_newest(goal, status))
+        # the status's advice is on the later version
+        return WaitVerdict(WaitResult.DONE, status.summary)
+    message = (
+        f"{status.unmirrored_version_name(goal.wanted.version)} is superseded: {status.summary}"
+    )
+    return WaitVerdict(WaitResult.HELD, message, _step_to_newest(goal, status))
 
 
-def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
+def _complete_rotation_verdict(
+    goal: WaitGoal, status: SecretStatus, *, changed: bool
+) -> WaitVerdict:
     if not goal.until_unused:
-        return Verdict(Result.DONE, status.summary, status.to_do, steps=status.steps)
-    former = _former(goal, status)
+        return WaitVerdict(WaitResult.DONE, status.summary, status.to_do, steps=status.steps)
+    former = _former_value_state(goal, status)
     if former == "in use":
         held = status.rollout == "held" and status.reason != Reason.PAUSED
-        verdict = _verdict_from_status(Result.HELD if held else Result.ROLLING, status)
+        verdict = _verdict_from_status(WaitResult.HELD if held else WaitResult.ROLLING, status)
         return replace(verdict, reached=True, is_imminent=not held)
     frees = _replaced_value(goal, status) if former == "unused" or _was_pruned(status) else ""
     if former == "unchanged" and not changed:
-        return _judge_unchanged(goal, status)
+        return _unchanged_value_verdict(goal, status)
     if frees and status.since and status.since != status.complete:
-        first = status.name_of_write(status.since.version)
+        first = status.unmirrored_version_name(status.since.version)
         to_do = f"revoke only the value that {first} replaced: tasks still use that of {first}"
-        return Verdict(Result.DONE, status.summary, to_do, frees=frees)
-    return Verdict(Result.DONE, status.summary, status.to_do, steps=status.steps, frees=frees)
+        return WaitVerdict(WaitResult.DONE, status.summary, to_do, revocable_value_text=frees)
+    return WaitVerdict(
+        WaitResult.DONE,
+        status.summary,
+        status.to_do,
+        steps=status.steps,
+        revocable_value_text=frees,
+    )
 
 
-def _judge_unchanged(goal: Goal, status: SecretStatus) -> Verdict:
+def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
     """Judge a write that replaced no value, as when it misspelt the name of its field."""
     steps = ["revoke nothing: tasks still use the value that they had before this write"]
     if status.fields:
@@ -444,10 +477,10 @@ def _judge_unchanged(goal: Goal, status: SecretStatus) -> Verdict:
     if status.since and status.before_since != "unchanged" and goal.path != status.rotate_on:
         first = status.since.version
         steps.append(
-            f"only for the older value that {status.name_of_write(first)} replaced,"
+            f"only for the older value that {status.unmirrored_version_name(first)} replaced,"
             f" wait with --version {first}"
         )
-    return Verdict(Result.HELD, status.summary, "; ".join(steps), steps=tuple(steps))
+    return WaitVerdict(WaitResult.HELD, status.summary, "; ".join(steps), steps=tuple(steps))
 
 
 def _was_pruned(status: SecretStatus) -> bool:
@@ -455,31 +488,43 @@ def _was_pruned(status: SecretStatus) -> bool:
     return status.former == "none" and status.before_since == "unused" and bool(status.services)
 
 
-def _replaced_value(goal: Goal, status: SecretStatus) -> str:
+def _replaced_value(goal: WaitGoal, status: SecretStatus) -> str:
     if status.replaced is not None:
         return f"v{status.replaced}"
     first = status.since or status.complete or goal.wanted
     return f"the last one that worked before v{first.version}"
 
 
-def _judge_incomplete(goal: Goal, status: SecretStatus) -> Verdict:
+def _incomplete_rotation_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
     if goal.current is None and (status.vault_version or 0) > goal.wanted.version:
-        return _judge_superseded(goal, status, complete=False)
+        return _superseded_version_verdict(goal, status, complete=False)
     if goal.path == status.rotate_on and status.rollout == "idle" and not _is_issued(goal, status):
-        return Verdict(Result.ROLLING, "no credential has been issued for the request yet")
-    return _verdict_from_status(Result.HELD if status.rollout == "held" else Result.ROLLING, status)
+        return WaitVerdict(WaitResult.ROLLING, "no credential has been issued for the request yet")
+    return _verdict_from_status(
+        WaitResult.HELD if status.rollout == "held" else WaitResult.ROLLING, status
+    )
 
 
-def _is_issued(goal: Goal, status: SecretStatus) -> bool:
+def _is_issued(goal: WaitGoal, status: SecretStatus) -> bool:
     """Return whether a credential answers a request, even if it has yet to prove itself."""
     return any(_answers_request(answer, goal.wanted, status) for answer in status.answers or ())
 
 
-def _verdict_from_status(result: Result, status: SecretStatus) -> Verdict:
-    of_another_version = status.reason == Reason.ROLL_FAILED and result != Result.FAILED
+def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdict:
+    of_another_version = status.reason == Reason.ROLL_FAILED and result != WaitResult.FAILED
     message = mask_stored_text(status.error or status.message)  # an older bridge may not have
-    explain = with_cause if status.cause is None else explained
+    explain = with_cause if status.cause is None else summary_with_message
     text = explain(status.summary, "" if of_another_version else message, status.state)
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
-    advances = result == Result.ROLLING and any(s.reason in reasons for s in status.services)
-    return Verdict(result, text, status.to_do, steps=status.steps, advances=advances)
+    advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)
+    return WaitVerdict(result, text, status.to_do, steps=status.steps, is_advancing=advances)
+
+
+# Former names, which are released.
+Result = WaitResult
+Verdict = WaitVerdict
+Goal = WaitGoal
+Instance = InstanceDocuments
+judge = wait_verdicts
+judge_absence = absent_bridge_verdict
+judge_outdated = outdated_document_verdict

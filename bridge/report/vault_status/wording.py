@@ -8,17 +8,21 @@ from dataclasses import replace
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.version_name import VersionName
-from bridge.report.terminal.rows import few
+from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
-from bridge.report.vault_status.explanation import ASK
 from bridge.report.vault_status.explanation import (
-    explained as explained,  # noqa: PLC0414 - released here
+    ASK_OPERATORS,
+    summary_with_message,
 )
 from bridge.report.vault_status.explanation import (
     with_cause as with_cause,  # noqa: PLC0414 - released here
 )
-from bridge.report.vault_status.obstacles import Obstacle, of_hand_made, of_hand_made_aliases
+from bridge.report.vault_status.obstacles import (
+    Obstacle,
+    hand_made_alias_obstacle,
+    hand_made_obstacle,
+)
 
 _FORMER = {
     "none": "",
@@ -51,13 +55,15 @@ def _named(version: int | VersionName) -> str:
     return str(VersionName(version) if isinstance(version, int) else version)
 
 
-def failure(version: int | VersionName, services: Sequence[str], *, rolled_back: bool) -> str:
+def failure_summary(
+    version: int | VersionName, services: Sequence[str], *, rolled_back: bool
+) -> str:
     """Return the part of a summary that says where a version failed."""
-    where = f" on {few(services)}" if services else ""
+    where = f" on {abbreviated_list(services)}" if services else ""
     return f"{_named(version)} failed{where}{' and was rolled back' if rolled_back else ''}"
 
 
-def summary(
+def secret_summary(
     status: SecretStatus,
     failed: str,
     reason: Reason,
@@ -80,11 +86,11 @@ def summary(
     used = _in_use(in_use)
     current = "the secret"
     if status.vault_version:
-        current = str(name or status.name_of_write(status.vault_version))
+        current = str(name or status.unmirrored_version_name(status.vault_version))
     if failed:
         return f"{failed}; {used}"
     if status.rollout == "held":
-        return _held(status, reason, current, in_use, has_current=has_current)
+        return _held_summary(status, reason, current, in_use, has_current=has_current)
     if status.reason == Reason.RELEASE_ROLLED_BACK:
         former = _FORMER[status.former] if status.complete else ""
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
@@ -100,7 +106,7 @@ def _in_use(names: Sequence[int | VersionName]) -> str:
     return f"{versions} {'are' if len(names) > 1 else 'is'} in use"
 
 
-def _held(
+def _held_summary(
     status: SecretStatus,
     reason: Reason,
     current: str,
@@ -124,22 +130,22 @@ def _problem(status: SecretStatus, reason: Reason) -> str:
         return _ALTHOUGH_IN_USE[Reason.LEASE_ENDING]
     names = [service.name for service in status.services if service.reason == reason]
     if names and reason == Reason.SERVICE_UNHEALTHY:
-        return f"{few(names)} {'are' if names[1:] else 'is'} unhealthy"
+        return f"{abbreviated_list(names)} {'are' if names[1:] else 'is'} unhealthy"
     behind = [s.name for s in status.services if s.version != status.vault_version]
     if behind and status.vault_version:
-        return f"not by {few(behind)}"
+        return f"not by {abbreviated_list(behind)}"
     return _ALTHOUGH_IN_USE.get(reason, "it needs attention")
 
 
-def hidden_failures(condition: Condition) -> str:
+def hidden_failures_suffix(condition: Condition) -> str:
     """Return a summary's suffix on the services that fail while their state says otherwise."""
     names = [service.name for service in condition.services if service.hidden_failure]
     if not names:
         return ""
-    return f"; {few(names)} {'are' if names[1:] else 'is'} failing"
+    return f"; {abbreviated_list(names)} {'are' if names[1:] else 'is'} failing"
 
 
-def warnings(condition: Condition) -> str:
+def credential_warnings_suffix(condition: Condition) -> str:
     """Return a summary's suffix on credentials that are not revoked, or not checked."""
     text = ""
     for credential in condition.unrevoked:
@@ -150,12 +156,12 @@ def warnings(condition: Condition) -> str:
     return f"{text}; {condition.unchecked.message}" if condition.unchecked else text
 
 
-def overdue(status: SecretStatus) -> str:
+def overdue_suffix(status: SecretStatus) -> str:
     """Return a summary's suffix on ``max_age``."""
     return f"; a rotation is overdue since {status.overdue_at}" if status.overdue else ""
 
 
-def still_valid(status: SecretStatus) -> str:
+def valid_certificates_suffix(status: SecretStatus) -> str:
     """Return a summary's suffix on former certificates, which work for whoever has their key."""
     former = [certificate for certificate in status.certificates if certificate.former]
     if status.lost:  # the summary says that the one in use is not valid
@@ -179,16 +185,26 @@ def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> Secre
 
 def _for_operators(obstacles: Sequence[Obstacle]) -> str:
     steps = [obstacle.step for obstacle in obstacles if obstacle.step]
-    return f"{ASK} {'. Also '.join(steps)}" if steps else ""
+    return f"{ASK_OPERATORS} {'. Also '.join(steps)}" if steps else ""
 
 
-def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
+def hand_made_in_use_texts(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
     """Return summary and next step while hand-made Docker secrets are in use."""
-    obstacle = of_hand_made(hand_made, services)
+    obstacle = hand_made_obstacle(hand_made, services)
     return obstacle.text, _for_operators([obstacle])
 
 
-def not_an_alias(names: Sequence[str], condition: Condition) -> tuple[str, str]:
+def hand_made_alias_texts(names: Sequence[str], condition: Condition) -> tuple[str, str]:
     """Return summary and next step while hand-made Docker secrets have the names of aliases."""
-    obstacle = of_hand_made_aliases(names, condition)
+    obstacle = hand_made_alias_obstacle(names, condition)
     return obstacle.text, _for_operators([obstacle])
+
+
+# Former names, which are released.
+explained = summary_with_message
+failure = failure_summary
+summary = secret_summary
+overdue = overdue_suffix
+still_valid = valid_certificates_suffix
+left_behind = hand_made_in_use_texts
+not_an_alias = hand_made_alias_texts

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from typing import Any, cast
 
 from bridge.errors import (
-    NO_ANSWER,
+    ELECTION_ERRORS,
     AnswerLost,
     Cancelled,
     NotFound,
@@ -24,7 +24,7 @@ from bridge.errors import (
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.swarm import engine_rights as rights
-from bridge.model.swarm.engine_rights import Right
+from bridge.model.swarm.engine_rights import EngineRight
 from bridge.model.text.masking import mask_values
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
@@ -196,7 +196,7 @@ class Swarm:
 
     # --- requests --------------------------------------------------------------------------------
 
-    def _read(self, right: Right, params: Json | None = None, **parts: str) -> Any:
+    def _read(self, right: EngineRight, params: Json | None = None, **parts: str) -> Any:
         try:
             return self._send(right, params, None, whole=False, **parts)
         except AnswerLost as lost:
@@ -204,7 +204,7 @@ class Swarm:
 
     def _send(
         self,
-        right: Right,
+        right: EngineRight,
         params: Json | None = None,
         body: Json | None = None,
         *,
@@ -228,7 +228,7 @@ class Swarm:
             self._connection = Connection(self._settings)
             raise
         except SwarmError as error:
-            if not isinstance(error, NO_ANSWER):
+            if not isinstance(error, ELECTION_ERRORS):
                 self.silent_since = None  # a refusal is an answer
             raise
         self.silent_since = None

@@ -36,21 +36,21 @@ from bridge.errors import (
 from bridge.model.configuration.settings import DockerSettings, SshAddress
 from bridge.model.swarm.engine_rights import (
     GUARD_ENGINE_HINT,
-    GUARD_RULE,
+    GUARD_REFUSAL_PREFIX,
     GUARD_WITHOUT_ENGINE,
     VERSION,
-    Right,
+    EngineRight,
 )
 from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.counters import ENGINE, Ending
+from bridge.runtime.counters import ENGINE, RequestOutcome
 from bridge.servers.swarm.ssh import SshAdapter, SshFailed
-from bridge.servers.tls import TlsAdapter, causes, client_context, tls_hint, tls_reason
+from bridge.servers.tls import TlsAdapter, cause_chain, client_context, tls_hint, tls_reason
 
 TIMEOUT = 30.0
 """Request timeout in seconds. A manager without a leader answers only after 20 s."""
 
-SILENCE = 120.0
+EVENT_STREAM_IDLE_TIMEOUT = 120.0
 """Seconds without an event after which the stream is opened again.
 
 A peer that disappears does not close the stream. A healthy stream is not silent for this long while
@@ -59,7 +59,7 @@ a bridge leads, since its heartbeats are events.
 
 Json = dict[str, Any]
 
-JUST_TOLD = 0.5
+API_VERSION_TRUSTED_SECONDS = 0.5
 """Seconds for which the API version in an answer is trusted without negotiating again.
 
 An engine cannot be replaced that quickly. Negotiating is costly: `GET /version` starts runc.
@@ -120,7 +120,7 @@ class Connection:
 
     def request(
         self,
-        right: Right,
+        right: EngineRight,
         parts: Mapping[str, str],
         params: Json | None,
         body: Json | None,
@@ -140,8 +140,8 @@ class Connection:
             AnswerLost: No answer came, or it does not show whether the request was carried out.
             SwarmError: The engine refused the request.
         """
-        path = right.place(parts)
-        again = again and boot_clock() > self._version_confirmed_at + JUST_TOLD
+        path = right.path_with(parts)
+        again = again and boot_clock() > self._version_confirmed_at + API_VERSION_TRUSTED_SECONDS
         answer = self._send(right.method, path, params, body, again=again)
         if _VERSION_MISMATCH.search(_error_message(answer)):  # refused, so it is safe to repeat
             answer = self._send(right.method, path, params, body, again=True)
@@ -161,7 +161,7 @@ class Connection:
         except ValueError as error:
             raise self._answer_lost(error) from None
 
-    def events(self, right: Right, params: Json) -> Iterator[Json]:
+    def events(self, right: EngineRight, params: Json) -> Iterator[Json]:
         """Yield the objects of a stream. The first one is empty and signals that it is open.
 
         Raises:
@@ -171,10 +171,10 @@ class Connection:
         session = self._negotiated_session(again=True)
         try:
             answer = session.get(
-                self._url(right.place({})),
+                self._url(right.path_with({})),
                 params=params,
                 stream=True,
-                timeout=(TIMEOUT, SILENCE),
+                timeout=(TIMEOUT, EVENT_STREAM_IDLE_TIMEOUT),
                 allow_redirects=False,
             )
             with answer:
@@ -206,7 +206,7 @@ class Connection:
                 allow_redirects=False,  # a redirect would forward the body
             )
         except _TRANSPORT_ERRORS as error:
-            ENGINE.add(Ending.NO_ANSWER)
+            ENGINE.add(RequestOutcome.NO_ANSWER)
             self.close()
             raise self._answer_lost(error) from None
         ENGINE.add(_outcome(answer))
@@ -250,7 +250,7 @@ class Connection:
         try:
             return session.get(url, timeout=TIMEOUT, allow_redirects=False)
         except _TRANSPORT_ERRORS:
-            ENGINE.add(Ending.NO_ANSWER)
+            ENGINE.add(RequestOutcome.NO_ANSWER)
             raise
 
     def _supported_version(self, engine: Any) -> str:
@@ -271,12 +271,12 @@ class Connection:
 
     # --- errors ----------------------------------------------------------------------------------
 
-    def _raise_if_denied(self, right: Right, answer: requests.Response) -> None:
+    def _raise_if_denied(self, right: EngineRight, answer: requests.Response) -> None:
         """Raise ``NotGranted`` if an answer shows that the bridge may not send this request."""
         if answer.status_code in _DENIED:
             detail = f"{answer.status_code}: {_error_message(answer)}"
             hint = "`vault-bridge policy --engine` prints all that the bridge needs there"
-            if GUARD_RULE in detail:
+            if GUARD_REFUSAL_PREFIX in detail:
                 hint = "the guard needs the bridge's configuration: see docs/explanation/guard.md"
             message = f"{right} is not granted at {self._settings.host} ({detail})"
             raise NotGranted(message, hint=hint)
@@ -317,7 +317,7 @@ class Connection:
 
     def _unreachable(self, error: Exception) -> SwarmUnreachable:
         ssh_error = next(
-            (wrapped for wrapped in causes(error) if isinstance(wrapped, SshFailed)), None
+            (wrapped for wrapped in cause_chain(error) if isinstance(wrapped, SshFailed)), None
         )
         text = str(error).split("\n", 1)[0]
         fallback = f"{type(error).__name__}: {text}"
@@ -359,12 +359,12 @@ _DIAGNOSES = (
 )
 
 
-def _outcome(answer: requests.Response) -> Ending:
+def _outcome(answer: requests.Response) -> RequestOutcome:
     """Classify an answer for the request counters; a redirect counts as refused."""
     if answer.ok and not answer.is_redirect:
-        return Ending.DONE
+        return RequestOutcome.DONE
     is_server_error = answer.status_code >= requests.codes.server_error
-    return Ending.UNAVAILABLE if is_server_error else Ending.REFUSED
+    return RequestOutcome.UNAVAILABLE if is_server_error else RequestOutcome.REFUSED
 
 
 def _session(settings: DockerSettings) -> tuple[requests.Session, str]:

@@ -22,10 +22,10 @@ from urllib3.connection import HTTPConnection
 
 from bridge.model.configuration.settings import SshAddress
 
-CONNECT = 10
+CONNECT_TIMEOUT = 10
 """Timeout in seconds for connecting and for the ssh server's first answer."""
 
-ALIVE = 10
+KEEPALIVE_INTERVAL = 10
 """Seconds of silence before the client sends a keepalive; it gives up after two."""
 
 _EXIT_WAIT = 2.0
@@ -79,7 +79,7 @@ class _Connection(HTTPConnection):
         self._address = address
 
     def connect(self) -> None:
-        self.sock = _Stream.to(self._address)
+        self.sock = _Stream.connect_to(self._address)
 
 
 class _Pool(HTTPConnectionPool):
@@ -92,14 +92,14 @@ class _Stream(socket.socket):
     _client: subprocess.Popen[bytes]
 
     @classmethod
-    def to(cls, address: SshAddress) -> _Stream:
+    def connect_to(cls, address: SshAddress) -> _Stream:
         """Start an ssh client. Connection errors surface when its output is read."""
         ours, theirs = socket.socketpair()
         with theirs:
             stream = cls(fileno=ours.detach())
             try:
                 stream._client = subprocess.Popen(  # noqa: S603 - the address was checked
-                    command(address),
+                    ssh_command(address),
                     stdin=theirs.fileno(),
                     stdout=theirs.fileno(),
                     stderr=subprocess.PIPE,
@@ -154,10 +154,10 @@ class _Stream(socket.socket):
         assert self._client.stderr  # noqa: S101
         stderr = (self._client.stderr.read(_MAX_STDERR_BYTES) or b"").decode(errors="replace")
         if code:
-            raise failure(code, stderr)
+            raise diagnose_ssh_failure(code, stderr)
 
 
-def command(address: SshAddress) -> list[str]:
+def ssh_command(address: SshAddress) -> list[str]:
     """Return the ssh command line for an address.
 
     The options override any user configuration that would prompt, share the connection, forward
@@ -165,8 +165,8 @@ def command(address: SshAddress) -> list[str]:
     """
     options = {
         "BatchMode": "yes",
-        "ConnectTimeout": CONNECT,
-        "ServerAliveInterval": ALIVE,
+        "ConnectTimeout": CONNECT_TIMEOUT,
+        "ServerAliveInterval": KEEPALIVE_INTERVAL,
         "ServerAliveCountMax": 2,
         "ControlMaster": "no",
         "ControlPath": "none",
@@ -227,7 +227,7 @@ _DIAGNOSES = (
 )
 
 
-def failure(code: int, stderr: str) -> SshFailed:
+def diagnose_ssh_failure(code: int, stderr: str) -> SshFailed:
     """Diagnose a failed ssh client from its exit code and error output."""
     for marker, message, hint in _DIAGNOSES:
         if marker in stderr:
@@ -240,3 +240,8 @@ def failure(code: int, stderr: str) -> SshFailed:
     lines = [line.strip() for line in stderr.splitlines() if line.strip()]
     last_line = "".join(c for c in (lines[-1] if lines else "") if c.isprintable())[:200]
     return SshFailed(f"ssh: {last_line or f'exit code {code}'}", "try `ssh` to it by hand")
+
+
+# Former names, which are released.
+command = ssh_command
+failure = diagnose_ssh_failure

@@ -8,6 +8,10 @@ login.
 """
 
 from bridge.servers.vault.client import Vault
-from bridge.servers.vault.leases import Issued, Leases
+from bridge.servers.vault.leases import IssuedCredential, Leases
 
-__all__ = ["Issued", "Leases", "Vault"]
+__all__ = ["Issued", "IssuedCredential", "Leases", "Vault"]
+
+
+# Former names, which are released.
+Issued = IssuedCredential

@@ -110,10 +110,12 @@ class Admin:
         except KeyError:
             raise VaultUnreachable("Vault's answer is not understood") from None
 
-    def end_secret_id(self, role: str, secret_id: SecretId) -> None:
+    def destroy_secret_id(self, role: str, secret_id: SecretId) -> None:
         """Destroy an unused secret id."""
         api_path = f"{role}/secret-id-accessor/destroy"
         self.write(api_path, {"secret_id_accessor": secret_id.accessor})
+
+    end_secret_id = destroy_secret_id  # released name
 
 
 def _is_absent(error: HttpError, path: str) -> bool:

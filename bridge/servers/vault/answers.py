@@ -16,7 +16,7 @@ import requests
 from bridge.errors import DatabaseUnreachable, NotVault, VaultUnreachable
 from bridge.model.text.masking import mask_database_text, mask_statement
 
-MOST_PATIENCE = 60.0
+MAX_RETRY_AFTER = 60.0
 """Upper limit in seconds for ``Retry-After``."""
 
 REFUSED_TOKEN = (
@@ -62,7 +62,7 @@ class HttpError(Exception):
         prefix: The path of Vault's address, which may contain ``/v1/`` too.
 
     Attributes:
-        place: The API path.
+        api_path: The API path.
         errors: Vault's own messages, not masked.
         forbidden: Whether it was denied, because of a dead token or of a missing policy.
         text: Status and messages on one line, safe to print.
@@ -80,7 +80,7 @@ class HttpError(Exception):
         super().__init__(str(answer.status_code))
         self.status = answer.status_code
         self.prefix = prefix
-        self.place = unquote(answer.url).partition(f"{unquote(prefix)}/v1/")[2]
+        self.api_path = unquote(answer.url).partition(f"{unquote(prefix)}/v1/")[2]
         self.forbidden = self.status == HTTPStatus.FORBIDDEN
         self.not_found = self.status == HTTPStatus.NOT_FOUND
         if self.not_found and answer.request.method == "PATCH" and not answer.content:
@@ -88,29 +88,31 @@ class HttpError(Exception):
         self.body: Json | None = body if _is_vault_body(body) else None
         self.errors: tuple[str, ...] = tuple((self.body or {}).get("errors") or ())
         lines = [_mask_sent_values(" ".join(error.split()), sent or {}) for error in self.errors]
-        message = "; ".join(_masked(line, self.place) for line in lines)
+        message = "; ".join(_masked(line, self.api_path) for line in lines)
         # Judge the unmasked lines: masking may remove the phrases that indicate an outage.
         self.database_is_away = _is_database_outage("; ".join(lines))
         self.text = f"{self.status} {message}".strip()
         wait = answer.headers.get("Retry-After", "")
-        self.retry_after = min(float(wait), MOST_PATIENCE) if wait.isdecimal() else 0.0
+        self.retry_after = min(float(wait), MAX_RETRY_AFTER) if wait.isdecimal() else 0.0
         self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
         self.login_hint = ""
         self.token_refused = False
         self.wants_tls = b"an HTTP request to an HTTPS server" in answer.content
 
     @property
-    def passes(self) -> bool:
+    def is_transient(self) -> bool:
         """Whether the error is transient, and so says nothing about the request itself."""
         if _PERMANENT.search(self.text):
             return False
         server_error = self.status >= HTTPStatus.INTERNAL_SERVER_ERROR
         return server_error or self.status in _SERVER_WIDE or bool(_NOT_READY.search(self.text))
 
+    passes = is_transient  # released name
+
     @property
     def rate_limited(self) -> bool:
         """Whether a rate limit refused the request; a quota of leases is none."""
-        return self.status == HTTPStatus.TOO_MANY_REQUESTS and self.passes
+        return self.status == HTTPStatus.TOO_MANY_REQUESTS and self.is_transient
 
     def with_login_hint(self, hint: str) -> str:
         """Return the advice to grant a right, followed by what the token needs to get it."""
@@ -119,10 +121,12 @@ class HttpError(Exception):
         return "; ".join(filter(None, (hint, self.login_hint)))
 
     @property
-    def behind(self) -> bool:
+    def is_standby_behind(self) -> bool:
         """Whether a standby has not reached ``X-Vault-Index`` yet; OpenBao says so with a 429."""
         silent = self.status == HTTPStatus.TOO_MANY_REQUESTS and not self.errors
         return self.body is not None and (silent or self.status == HTTPStatus.PRECONDITION_FAILED)
+
+    behind = is_standby_behind  # released name
 
 
 def _mask_sent_values(message: str, sent: Json) -> str:
@@ -145,7 +149,7 @@ def _is_vault_body(body: Any) -> bool:
     return all_strings and body.keys() <= {"errors", "data", "warnings"}
 
 
-def outage(error: HttpError, address: str, *, database: bool) -> VaultUnreachable | None:
+def outage_from_error(error: HttpError, address: str, *, database: bool) -> VaultUnreachable | None:
     """Return the outage that an error answer indicates; None if Vault refused the request.
 
     Args:
@@ -158,7 +162,7 @@ def outage(error: HttpError, address: str, *, database: bool) -> VaultUnreachabl
     elif error.wants_tls:
         problem, hint = "requires TLS", "write `https://` in `vault.address`"
     elif error.body is None:
-        error_type = VaultUnreachable if error.passes else NotVault
+        error_type = VaultUnreachable if error.is_transient else NotVault
         problem = f"is not reached (a {error.status} that is not Vault's)"
         hint = "check the proxy or load balancer in between, and `vault.address`"
         if error.not_found and error.prefix:
@@ -167,7 +171,7 @@ def outage(error: HttpError, address: str, *, database: bool) -> VaultUnreachabl
         if not error.database_is_away:
             return None
         error_type, problem = DatabaseUnreachable, f"cannot use the database now ({error.text})"
-    elif not error.passes:
+    elif not error.is_transient:
         return None
     return error_type(
         f"Vault at {address} {problem}",
@@ -226,3 +230,7 @@ _NO_CONNECTION = re.compile(
     r"|conn closed|broken pipe|\bEOF\b|(: |i/o |selection )timeout[:,; ]|i/o timeout|timed out"
     r"|deadline exceeded|starting up|shut(ting)? ?down\b|no such host|code = Unavailable"
 )
+
+
+# Former names, which are released.
+outage = outage_from_error

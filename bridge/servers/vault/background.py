@@ -13,17 +13,23 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
-from bridge.model.cycle.actions import Action, MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.cycle.actions import (
+    Action,
+    CredentialStep,
+    MintGeneration,
+    TendGeneration,
+    affected_names,
+)
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import is_renewal
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.client import Vault
 
-FOREGROUND = 2.0
+FOREGROUND_WAIT_SECONDS = 2.0
 """Seconds for which a cycle waits for a write."""
 
-RENEW_AGAIN = 10.0
+MIN_RENEWAL_RETRY_SECONDS = 10.0
 """Minimum seconds before an unanswered renewal is repeated; its lease may expire soon."""
 
 _T = TypeVar("_T")
@@ -79,7 +85,7 @@ class BackgroundWrites:
                 pending.result.done() or is_renewal(pending.action) for pending in self._pending
             ):
                 self._cancellation.abandon_write()
-            self.forget()
+            self.drop_results()
             if self._idle:
                 self._idle.disconnect()
 
@@ -89,7 +95,7 @@ class BackgroundWrites:
         if self._wake is None:
             return self._vault
         if self._idle is None:
-            self._idle = self._vault.beside(self._cancellation)
+            self._idle = self._vault.for_thread(self._cancellation)
             self._idle.is_urgent = True  # it writes for a cycle
         return self._idle
 
@@ -114,23 +120,23 @@ class BackgroundWrites:
 
         def start() -> None:
             threading.Thread(target=work, daemon=True).start()
-            wait([result], FOREGROUND)
-            if cancellation.asked:  # no cycle follows, so use the grace period
+            wait([result], FOREGROUND_WAIT_SECONDS)
+            if cancellation.is_stop_requested:  # no cycle follows, so use the grace period
                 wait([result])
 
         def finish() -> Outcome:
-            session.heed(cancellation)
-            with closing(session), cancellation.whole():
+            session.set_cancellation(cancellation)
+            with closing(session), cancellation.with_grace_period():
                 return on_result(result.result())
 
         self._idle = None
-        session.heed(cancellation.in_place(lambda: not self._leads()))
+        session.set_cancellation(cancellation.for_background_thread(lambda: not self._leads()))
         cancellation.run(start, write=True)
         if not result.done():
             self._pending.append(_Pending(action, result, finish, boot_clock()))
             result.add_done_callback(lambda _: wake())
             raise StillRunning
-        session.heed(cancellation)
+        session.set_cancellation(cancellation)
         self._idle = session
         return on_result(result.result())
 
@@ -146,7 +152,7 @@ class BackgroundWrites:
         """Return whether an action conflicts with a write whose result is still uncollected."""
         return any(_conflicts(pending, action) for pending in self._pending)
 
-    def forget(self) -> None:
+    def drop_results(self) -> None:
         """Drop all results. A credential that nobody commits expires with its custody token.
 
         A write that is still running may yet take effect, so it goes on blocking.
@@ -155,19 +161,21 @@ class BackgroundWrites:
             replace(pending, finish=None) for pending in self._pending if not pending.result.done()
         ]
 
+    forget = drop_results  # released name
+
 
 def _conflicts(pending: _Pending, action: Action) -> bool:
     running = pending.action
-    if running.secret not in concerns(action)[0]:
+    if running.secret not in affected_names(action)[0]:
         return False
     match running:
-        case MintGeneration(rotate=True) | TendGeneration(step=Tend.ROTATE):
+        case MintGeneration(rotate=True) | TendGeneration(step=CredentialStep.ROTATE):
             return True  # which password is valid may change at any moment
         case MintGeneration():
             return isinstance(action, MintGeneration)
         case _ if not isinstance(action, TendGeneration) or action.secret_id != running.secret_id:
             return False
         case _ if is_renewal(running) and is_renewal(action) and not pending.result.done():
-            return boot_clock() < pending.since + max(RENEW_AGAIN, running.patience)
+            return boot_clock() < pending.since + max(MIN_RENEWAL_RETRY_SECONDS, running.patience)
         case _:
             return True

@@ -13,14 +13,14 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.folders import Folders, Lists
+from bridge.servers.vault.folders import Folders, PathLister
 from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
-from bridge.servers.vault.kv import Kv
+from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.leases import Leases
-from bridge.servers.vault.login import Login, login_place
-from bridge.servers.vault.session import Session, data_of, refusal
-from bridge.servers.vault.static import Statics
-from bridge.servers.vault.token_end import TokenEnd
+from bridge.servers.vault.login import Login, login_path
+from bridge.servers.vault.session import Session, data_of, error_for_response
+from bridge.servers.vault.static import StaticRoleClient
+from bridge.servers.vault.token_expiry import TokenExpiry
 from bridge.servers.vault.transit import Transit
 
 
@@ -29,8 +29,8 @@ class Vault:
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, ``LoginRefused`` if it
     does not accept the bridge's credential, ``VaultRefused`` if the answer concerns only one path,
-    and ``Cancelled`` if no time is left. A session is not thread-safe; ``beside`` returns one for
-    another thread.
+    and ``Cancelled`` if no time is left. A session is not thread-safe; ``for_thread`` returns one
+    for another thread.
 
     Args:
         clock: Monotonic seconds.
@@ -58,11 +58,11 @@ class Vault:
         self._http = Http(settings, self._limit)
         self.namespace = settings.namespace
         self._session = Session(self._http, self._login, settings.namespace)
-        self.kv = Kv(self._session)
+        self.kv = KvClient(self._session)
         self.folders = Folders(self._session)
-        self.lists = Lists(self._session, self.kv)
-        self.leases = Leases(self._session, settings.custody, login_place(settings.auth))
-        self.statics = Statics(self._session)
+        self.lists = PathLister(self._session, self.kv)
+        self.leases = Leases(self._session, settings.custody, login_path(settings.auth))
+        self.statics = StaticRoleClient(self._session)
         self.transit = Transit(self._session)
 
     @classmethod
@@ -113,22 +113,26 @@ class Vault:
         if self._owns_login:
             self._login.revoke()
 
-    def beside(self, cancellation: Cancellation) -> Vault:
+    def for_thread(self, cancellation: Cancellation) -> Vault:
         """Return a session for another thread, with its own connections.
 
         The two sessions share the login and ``max_rps``.
         """
         other = Vault(self._settings, shared=(self._limit, self._login))
-        other.heed(cancellation)
+        other.set_cancellation(cancellation)
         return other
+
+    beside = for_thread  # released name
 
     def disconnect(self) -> None:
         """Close the connections; the next request opens new ones."""
         self._http.close()
 
-    def heed(self, cancellation: Cancellation) -> None:
+    def set_cancellation(self, cancellation: Cancellation) -> None:
         """Replace the cancellation that interrupts requests; a session may outlive its user."""
         self._http.cancellation = cancellation
+
+    heed = set_cancellation  # released name
 
     def take_rate_limited(self) -> list[str]:
         """Return and clear the API paths that were rate-limited in any session."""
@@ -154,54 +158,72 @@ class Vault:
         """Log in, if there is no session yet."""
         self._session.token()
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         """Renew or replace the bridge's token if that is due; errors are not reported."""
-        if self._login.is_due():
-            self._session.aside(self._login.keep)
+        if self._login.is_renewal_due():
+            self._session.run_cancellable(self._login.renew_if_due)
+
+    keep = renew_token_if_due  # released name
 
     @property
-    def is_warm(self) -> bool:
-        """Whether a token exists and needs no renewal, so that ``warm_up`` would do nothing."""
-        return bool(self._login.known) and not self._login.is_due()
+    def has_fresh_token(self) -> bool:
+        """Whether a token exists and needs no renewal, so ``ensure_fresh_token`` does nothing."""
+        return bool(self._login.current_token) and not self._login.is_renewal_due()
 
-    def warm_up(self) -> None:
+    is_warm = has_fresh_token  # released name
+
+    def ensure_fresh_token(self) -> None:
         """Log in, or renew the token if that is due. Any thread may call this; it may block."""
-        if self._login.known:
-            self._login.keep()
+        if self._login.current_token:
+            self._login.renew_if_due()
         else:
             self._login.token()
 
-    @property
-    def pause(self) -> float | None:
-        """Seconds until the next call of ``keep`` is due; None if none is needed."""
-        return self._login.pause
+    warm_up = ensure_fresh_token  # released name
 
     @property
-    def logins(self) -> int:
+    def seconds_until_renewal(self) -> float | None:
+        """Seconds until the next call of ``keep`` is due; None if none is needed."""
+        return self._login.seconds_until_renewal
+
+    pause = seconds_until_renewal  # released name
+
+    @property
+    def login_count(self) -> int:
         """Number of logins so far; a fresh token may have more rights than the last one."""
         return self._login.count
+
+    logins = login_count  # released name
 
     @property
     def role(self) -> str:
         """Name of the AppRole of the login, if Vault has reported it."""
         return self._login.role
 
-    def credential_end(self) -> float | None:
+    def credential_expiry(self) -> float | None:
         """Return when the login credential expires, in seconds since the epoch; None if unknown."""
-        return self._session.aside(self._login.credential_end)
+        return self._session.run_cancellable(self._login.credential_expiry)
+
+    credential_end = credential_expiry  # released name
 
     @property
-    def is_token_ending(self) -> bool:
+    def is_token_at_max_ttl(self) -> bool:
         """Whether a renewal of the token in a file was cut short."""
-        return self._login.is_token_ending
+        return self._login.is_token_at_max_ttl
 
-    def token_end(self) -> TokenEnd | None:
+    is_token_ending = is_token_at_max_ttl  # released name
+
+    def token_expiry(self) -> TokenExpiry | None:
         """Return the end of the token in a file, also if an agent seems to replace it."""
-        return self._session.aside(self._login.token_end)
+        return self._session.run_cancellable(self._login.token_expiry)
 
-    def may_look_at_itself(self) -> bool:
+    token_end = token_expiry  # released name
+
+    def may_lookup_self(self) -> bool:
         """Return whether ``lookup-self`` is allowed. If not, the token may also be dead."""
-        return self._session.aside(self._login.may_look_at_itself)
+        return self._session.run_cancellable(self._login.may_lookup_self)
+
+    may_look_at_itself = may_lookup_self  # released name
 
     def read(self, source: Source, place: str, *, patient: bool = True) -> Json:
         """Return the ``data`` of an API path, for kinds of sources without a reader of their own.
@@ -217,14 +239,14 @@ class Vault:
         try:
             return data_of(self._session.read(quote(place), patient=patient))
         except HttpError as error:
-            raise refusal(error, source, place, "read") from None
+            raise error_for_response(error, source, place, "read") from None
 
     def list_keys(self, source: Source, place: str) -> list[str]:
         """Return the keys below an API path; otherwise like ``read``."""
         try:
             return list(data_of(self._session.read(f"{quote(place)}?list=true"))["keys"])
         except HttpError as error:
-            raise refusal(error, source, place, "list") from None
+            raise error_for_response(error, source, place, "list") from None
 
     def write(self, source: Source, place: str, body: Json) -> Json:
         """Post once to an API path; otherwise like ``read``. Returns ``data``, which may be empty.
@@ -234,13 +256,13 @@ class Vault:
         try:
             answer = self._session.write(quote(place), body)
         except HttpError as error:
-            raise refusal(error, source, place, "update") from None
+            raise error_for_response(error, source, place, "update") from None
         return data_of(answer) if isinstance(answer, dict) and answer.get("data") else {}
 
     def own_token(self) -> Json:
         """Return the ``lookup-self`` data of the bridge's token; empty if that is not allowed."""
         try:
-            return data_of(self._session.once.tokens.lookup_self())
+            return data_of(self._session.reads_without_retry.tokens.lookup_self())
         except (HttpError, NotVault):
             return {}
 
@@ -268,5 +290,5 @@ def _new_login(
     """Return a login with its own connection, so that a caller can stop waiting for it."""
     limit = RateLimit(settings.max_rps, clock, retries=retries)
     http = Http(settings, limit)
-    http.cancellation = http.cancellation.in_place()
+    http.cancellation = http.cancellation.for_background_thread()
     return limit, Login(http, settings.auth, clock, token, tokenless=tokenless)

@@ -20,7 +20,7 @@ def text_of(content: bytes) -> str:
     return decode(content).strip()
 
 
-class Credential:
+class LoginCredential:
     """The credential files of the configured login method.
 
     Attributes:
@@ -42,9 +42,11 @@ class Credential:
         return self._auth.display_name
 
     @property
-    def names(self) -> tuple[str, ...]:
+    def file_paths(self) -> tuple[str, ...]:
         """The paths of the credential files."""
         return self._auth.files
+
+    names = file_paths  # released name
 
     @property
     def secret_id(self) -> str:
@@ -55,20 +57,20 @@ class Credential:
 
     def read(self) -> Files:
         """Read the files; return an empty tuple if one is unreadable or holds no credential."""
-        if self.tokenless or not self.names:
+        if self.tokenless or not self.file_paths:
             return (b"",)  # there is nothing to read, which is not a failure
         try:
-            files = tuple(map(self._content, self.names))
-            return () if any(map(self._content_error, self.names, files)) else files
+            files = tuple(map(self._content, self.file_paths))
+            return () if any(map(self._content_error, self.file_paths, files)) else files
         except OSError:
             return ()
 
     def _content(self, name: str) -> bytes:
         return self.given.encode(errors="replace") if self.given else read_bytes(name)
 
-    def unreadable(self) -> LoginRefused:
+    def unreadable_file_error(self) -> LoginRefused:
         """Return the error for a file that cannot be used."""
-        for name in self.names:
+        for name in self.file_paths:
             try:
                 problem = self._content_error(name, self._content(name))
             except OSError as error:
@@ -79,6 +81,8 @@ class Credential:
             if problem:
                 return LoginRefused(f"{name or 'the given text'} {problem}")
         return LoginRefused("the credential's files are just being written")
+
+    unreadable = unreadable_file_error  # released name
 
     def _content_error(self, name: str, content: bytes) -> str:
         """Return why a file's content cannot be a credential, without quoting any of it."""
@@ -98,7 +102,7 @@ class Credential:
         """
         body = self._auth.login_body([text_of(content) for content in files])
         if secret_id_file := self._auth.secret_id:
-            content = files[self.names.index(secret_id_file.path)]
+            content = files[self.file_paths.index(secret_id_file.path)]
             body["secret_id"] = self._load_secret_id(secret_id_file, content)
         if self._auth.client_certificate:
             self._http.close()  # only a new connection presents a certificate that was replaced
@@ -112,3 +116,7 @@ class Credential:
                 text = unwrap_secret_id(self._http, text, mount=self._auth.mount, file=file.path)
             self._last_secret_id = content, text
         return self.secret_id
+
+
+# Former names, which are released.
+Credential = LoginCredential

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from math import inf
 
-LASTING = 5.0
+MIN_DENIAL_SECONDS = 5.0
 """Seconds for which a request must have been denied; a standby may lag behind a policy."""
 
 SHORTEST_GAP = 15.0
 LONGEST_GAP = 60.0
 """Seconds between two such logins. The gap grows with the age of the denial."""
 
-_MOST_REQUESTS = 10_000
+_MAX_REQUESTS = 10_000
 
 
 class Denials:
@@ -27,11 +27,11 @@ class Denials:
 
     def record(self, request: str, now: float) -> bool:
         """Record a 403; return whether a new login is due, which then counts as made."""
-        if len(self._since) > _MOST_REQUESTS:
+        if len(self._since) > _MAX_REQUESTS:
             self._since.clear()
         age = now - self._since.setdefault(request, now)
         gap = min(max(age / 2, SHORTEST_GAP), LONGEST_GAP)
-        if age < LASTING or now < self._last_login + gap:
+        if age < MIN_DENIAL_SECONDS or now < self._last_login + gap:
             return False
         self._last_login = now
         return True

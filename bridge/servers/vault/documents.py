@@ -10,12 +10,12 @@ from math import inf
 from typing import Any
 from urllib.parse import quote
 
-from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
-from bridge.model.text.times import instant, moment
+from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.vault.folder import Folder
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.listing import list_folder
-from bridge.servers.vault.session import Session, data_of, refusal
+from bridge.servers.vault.session import Session, data_of, error_for_response
 
 _TOO_MANY = re.compile(
     r"refused JSON input due to high complexity"  # OpenBao
@@ -24,7 +24,7 @@ _TOO_MANY = re.compile(
 """The refusals of a document that would be accepted as one string."""
 
 
-class WrittenMeanwhile(VaultError):
+class CheckAndSetFailed(VaultError):
     """A check-and-set write lost against a concurrent write."""
 
 
@@ -33,7 +33,7 @@ class TooManyStrings(VaultError):
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class StoredDocument:
     """The current version of a path.
 
     Attributes:
@@ -55,15 +55,19 @@ class Documents:
     def __init__(self, session: Session, mount: str) -> None:
         self._session = session
         self._mount = mount
-        self._kv = session.once.kv
+        self._kv = session.reads_without_retry.kv
 
-    def read(self, path: str) -> Stored:
+    def read(self, path: str) -> StoredDocument:
         """Return the current version."""
         with self._translating_errors("data", path, "read"):
             document = self._read_or_empty(
                 self._kv.read_secret_version, path, raise_on_deleted_version=True
             )
-            return _parse_version(document["metadata"], document["data"]) if document else Stored()
+            return (
+                _parse_version(document["metadata"], document["data"])
+                if document
+                else StoredDocument()
+            )
 
     def metadata(self, path: str) -> Json:
         """Return the metadata; empty if the path does not exist."""
@@ -75,13 +79,13 @@ class Documents:
         with self._translating_errors("metadata", folder, "list"):
             api_path = f"{self._mount}/metadata/{folder}"
             try:
-                return list_folder(self._session, api_path, patient=False).names
+                return list_folder(self._session, api_path, retry=False).names
             except HttpError as error:
                 if not error.not_found or error.body is None or error.errors:
                     raise
                 return []
 
-    def write(self, path: str, data: Json, cas: int | None = None) -> Stored:
+    def write(self, path: str, data: Json, cas: int | None = None) -> StoredDocument:
         """Write a new version; with ``cas``, only if that is still the current version."""
         kv = self._session.reads.kv  # repeating it is safe, so it gets the short timeout of a read
         with self._translating_errors("data", path, "update" if cas else "create"):
@@ -114,14 +118,14 @@ class Documents:
             yield quote(api_path)
         except HttpError as error:
             if "check-and-set parameter did not match" in error.text:
-                raise WrittenMeanwhile(f"somebody else has written {api_path}") from None
+                raise CheckAndSetFailed(f"somebody else has written {api_path}") from None
             if _TOO_MANY.search(error.text):
                 raise TooManyStrings(f"{api_path} has too many entries for one request") from None
             folder, denied = Folder("", self._mount, path.rpartition("/")[0]), "permission denied"
-            raise refusal(
+            raise error_for_response(
                 error, folder, api_path, capability, denied=denied, asked=api_path
             ) from None
-        except NOT_UNDERSTOOD:
+        except PARSE_ERRORS:
             raise VaultUnreachable(
                 f"the answer for {api_path} is not one of KV version 2"
             ) from None
@@ -148,12 +152,12 @@ def find_mount(read: Callable[[str], Any], path: str, *, in_namespace: bool) -> 
             mount = data_of(read(quote(f"{child}sys/internal/ui/mounts/{below}")))
         except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
             continue
-        if name := _start_of(below, str(mount.get("path", ""))):
+        if name := _mount_as_in_path(below, str(mount.get("path", ""))):
             return child + name, _engine(mount)
     return "", ""
 
 
-def _start_of(path: str, mount: str) -> str | None:
+def _mount_as_in_path(path: str, mount: str) -> str | None:
     """Return the mount as the path names it. Vault puts all namespaces before a child's mount."""
     name = mount.strip("/")
     while name and not f"{path}/".startswith(f"{name}/"):
@@ -176,7 +180,12 @@ def _engine(mount: Json) -> str:
     return f"{engine_type}{version}"
 
 
-def _parse_version(metadata: Json, data: Json | None = None) -> Stored:
-    created = instant(metadata["created_time"]) / 1e9
-    lifetime = moment(metadata.get("deletion_time") or "", inf) - created
-    return Stored(int(metadata["version"]), created, lifetime, data)
+def _parse_version(metadata: Json, data: Json | None = None) -> StoredDocument:
+    created = parse_nanoseconds(metadata["created_time"]) / 1e9
+    lifetime = parse_seconds(metadata.get("deletion_time") or "", inf) - created
+    return StoredDocument(int(metadata["version"]), created, lifetime, data)
+
+
+# Former names, which are released.
+WrittenMeanwhile = CheckAndSetFailed
+Stored = StoredDocument

@@ -14,20 +14,20 @@ from hashlib import blake2b
 from typing import Any
 from urllib.parse import quote
 
-from bridge.errors import NOT_UNDERSTOOD, NotVault, VaultError, VaultRefused, VaultUnreachable
+from bridge.errors import PARSE_ERRORS, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.vault.folder import Apart, Folder, Page, Unit
+from bridge.model.vault.folder import CachedResponse, Folder, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Prefix
 from bridge.servers.vault.http import HttpError
-from bridge.servers.vault.kv import Kv
+from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.listing import list_folder, scan_folder
-from bridge.servers.vault.session import Session, refusal
+from bridge.servers.vault.session import Session, error_for_response
 
-PAGE = 500
+PAGE_SIZE = 500
 """Maximum names in one answer, which is then about 300 kB if each path has three versions."""
 
-NEIGHBOURS = 8
+MAX_UNWANTED_PER_NAME = 8
 """Unwanted names listed per requested name, beyond which single reads cost the server less.
 
 A read takes OpenBao 0.6 ms of CPU, a listed document 0.06 ms.
@@ -47,8 +47,8 @@ class Folders:
         self._session = session
 
     def documents(
-        self, unit: Unit, names: Sequence[str], read: Read, *, patient: bool = True
-    ) -> Mapping[str, Document] | Apart:
+        self, unit: ReadUnit, names: Sequence[str], read: Read, *, patient: bool = True
+    ) -> Mapping[str, Document] | UnbatchedReason:
         """Return the listed documents of names in the unit's folder, or why listing is no use.
 
         Only the part of the folder with these names is listed.
@@ -63,11 +63,11 @@ class Folders:
         """
         assert unit.folder  # noqa: S101 - a unit of several sources has a folder
         documents: dict[str, Document] = {}
-        pages: dict[str, Page] = {}
+        pages: dict[str, CachedResponse] = {}
         remaining, listed_count, after = list(names), 0, ""
         while remaining:
             after = max(after, _predecessor(remaining[0]))
-            limit = min(PAGE, len(remaining) * (1 + NEIGHBOURS))
+            limit = min(PAGE_SIZE, len(remaining) * (1 + MAX_UNWANTED_PER_NAME))
             api_path = _list_path(unit.folder, limit, after)
             try:
                 content = self._session.read_bytes(api_path, patient=patient)
@@ -79,18 +79,18 @@ class Folders:
                 if reason:
                     return reason
                 break  # nothing is listed after that name
-            except NOT_UNDERSTOOD:
-                return Apart.NO_ANSWER
+            except PARSE_ERRORS:
+                return UnbatchedReason.NO_ANSWER
             documents.update(page.documents)
             listed_count += page.count
             if page.count < limit or page.last <= after:
                 break
             after = page.last
             remaining = [name for name in remaining if name > after]
-            if remaining and listed_count >= len(names) * (1 + NEIGHBOURS):
-                return Apart.COSTLIER
+            if remaining and listed_count >= len(names) * (1 + MAX_UNWANTED_PER_NAME):
+                return UnbatchedReason.COSTLIER
         if len(documents) <= len(pages):
-            return Apart.COSTLIER
+            return UnbatchedReason.COSTLIER
         unit.pages.clear()
         unit.pages.update(pages)
         return documents
@@ -120,7 +120,9 @@ _REQUEST_ID = re.compile(rb'\A\{"request_id":\s*"[^"]*",')
 """The only part that differs between two answers with equal content."""
 
 
-def _parse_page(content: bytes, names: Sequence[str], read: Read, previous: Page | None) -> Page:
+def _parse_page(
+    content: bytes, names: Sequence[str], read: Read, previous: CachedResponse | None
+) -> CachedResponse:
     """Parse an answer, or return the previous page if its content is unchanged.
 
     Raises:
@@ -139,39 +141,39 @@ def _parse_page(content: bytes, names: Sequence[str], read: Read, previous: Page
     documents: dict[str, Document] = {}
     for name in names:
         if name in infos:
-            with suppress(*NOT_UNDERSTOOD):  # a single read follows and reports the error
+            with suppress(*PARSE_ERRORS):  # a single read follows and reports the error
                 document = read(infos[name])
                 cached = cached_documents.get(name)
                 documents[name] = cached if cached is not None and cached == document else document
-    return Page(digest, documents, last, len(keys))
+    return CachedResponse(digest, documents, last, len(keys))
 
 
-def _unlistable_reason(error: HttpError) -> Apart | None:
+def _unlistable_reason(error: HttpError) -> UnbatchedReason | None:
     """Return why an error answer rules out listing the folder; None if the list is just empty."""
     if error.forbidden:
-        return Apart.NOT_GRANTED  # the policy has no `list` for the folder
+        return UnbatchedReason.NOT_GRANTED  # the policy has no `list` for the folder
     if not error.not_found:
-        return Apart.NOT_OFFERED  # the engine does not know the operation
+        return UnbatchedReason.NOT_OFFERED  # the engine does not know the operation
     if error.body is None or error.errors:
-        return Apart.NO_ANSWER  # no such mount or namespace; single reads show more
+        return UnbatchedReason.NO_ANSWER  # no such mount or namespace; single reads show more
     # Some engines without this list answer 404 with a null `data` and a warning. An empty folder
     # gives a 404 with only an empty list of errors.
-    return Apart.NOT_OFFERED if "data" in error.body else None
+    return UnbatchedReason.NOT_OFFERED if "data" in error.body else None
 
 
-class Lists:
+class PathLister:
     """Lists paths folder by folder, or with one request if the server supports that.
 
     OpenBao lists all folders below a prefix if the policy has ``scan``. If the token lacks that
     right, it is not tried again with the same login.
     """
 
-    def __init__(self, session: Session, kv: Kv) -> None:
+    def __init__(self, session: Session, kv: KvClient) -> None:
         self._session = session
         self._kv = kv
         self._scan_failed_at_login: dict[Prefix, int] = {}
 
-    def below(self, prefix: Prefix, *, patient: bool = True) -> PathList:
+    def list_paths(self, prefix: Prefix, *, patient: bool = True) -> PathList:
         """Return the paths below a prefix.
 
         A folder that the bridge's token may not list is skipped, and reported in ``denied``.
@@ -187,7 +189,7 @@ class Lists:
         root = f"{prefix.mount}/metadata/{prefix.place}"
         if self._scan_failed_at_login.get(prefix) != self._session.login.count:
             try:
-                scanned = scan_folder(self._session, root, patient=patient)
+                scanned = scan_folder(self._session, root, retry=patient)
             except (HttpError, NotVault):  # a gateway may block it; lists work too
                 self._scan_failed_at_login[prefix] = self._session.login.count
             else:
@@ -199,7 +201,7 @@ class Lists:
         while folders:
             folder = folders.pop()
             try:
-                listing = list_folder(self._session, root + folder, patient=patient)
+                listing = list_folder(self._session, root + folder, retry=patient)
             except HttpError as error:
                 requests_sent += 1
                 if not folder:
@@ -215,10 +217,18 @@ class Lists:
             paths += (f"{folder}{name}" for name in names if not name.endswith("/"))
         return PathList(tuple(sorted(paths)), tuple(sorted(denied)), requests_sent)
 
+    below = list_paths  # released name
+
     def _refusal(self, error: HttpError, prefix: Prefix) -> VaultError:
         api_path = f"{prefix.mount}/metadata/{prefix.place}"
         message = f"there is no path below {prefix} in Vault"
         hint = "write one, or correct `mount` and `prefix`"
         absent = VaultRefused(Reason.PATH_MISSING, message, hint=hint)
-        refused = refusal(error, prefix, f"{api_path}*", "list", absent=absent)
-        return self._kv.unversioned(prefix.below("")) or refused if refused is absent else refused
+        refused = error_for_response(error, prefix, f"{api_path}*", "list", absent=absent)
+        return (
+            self._kv.error_if_not_kv2(prefix.below("")) or refused if refused is absent else refused
+        )
+
+
+# Former names, which are released.
+Lists = PathLister

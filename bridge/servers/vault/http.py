@@ -35,8 +35,8 @@ from bridge.errors import Cancelled, NotVault, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.vault.throttle import PAUSE, Throttle
 from bridge.runtime.cancellation import Cancellation
-from bridge.runtime.counters import VAULT, Ending
-from bridge.servers.vault.answers import HttpError, Json, outage, without_statement
+from bridge.runtime.counters import VAULT, RequestOutcome
+from bridge.servers.vault.answers import HttpError, Json, outage_from_error, without_statement
 from bridge.servers.vault.control_groups import HeldRequests, Wrapped, is_held
 from bridge.servers.vault.transport import base_url, connection_error, open_session
 
@@ -54,10 +54,10 @@ A firewall or load balancer drops an idle connection after some minutes, often s
 request on it would get no answer, such as the first one of a rotation after a quiet week.
 """
 
-INDEX_LIFE = 30.0
+INDEX_HEADER_SECONDS = 30.0
 """Seconds for which a write's ``X-Vault-Index`` is sent; a restored cluster may never reach it."""
 
-CATCH_UP = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
+STANDBY_RETRY_PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Pauses in seconds while a standby catches up."""
 
 QUOTA_TIMEOUT = 65.0
@@ -126,19 +126,21 @@ class RateLimit:
         self._sent_in_window: deque[float] = deque()
         self._lock = threading.Lock()
 
-    def turn(self, *, urgent: bool = False) -> float:
+    def reserve_slot(self, *, urgent: bool = False) -> float:
         """Reserve the next request slot and return the seconds to wait for it."""
         with self._lock:
             now = self.clock()
             slot = max(now, self._next_slot)
-            self._throttle.sent(slot)
-            quota_gap = self._throttle.gap(slot)
+            self._throttle.record_poll(slot)
+            quota_gap = self._throttle.min_poll_gap(slot)
             self._next_slot = slot + max(self._gap, quota_gap)
         if urgent and quota_gap <= self._gap and not self._refused_since:
             return max(0.0, slot - now - HEAD_START)
         return slot - now
 
-    def room_in_window(self) -> float:
+    turn = reserve_slot  # released name
+
+    def reserve_window_slot(self) -> float:
         """Count a request whose turn has come; return the seconds until ``max_rps`` allows it."""
         with self._lock:
             now = send_at = self.clock()
@@ -149,6 +151,8 @@ class RateLimit:
                 send_at = sent.popleft() + self._window
             sent.append(send_at)
         return send_at - now
+
+    room_in_window = reserve_window_slot  # released name
 
     def slow_down(self, api_path: str, retry_after: float) -> bool:
         """Delay the next slots after a 429; return whether to repeat the request."""
@@ -161,7 +165,7 @@ class RateLimit:
             resume_at = now + max(PAUSE, retry_after)
             if resume_at > since + QUOTA_TIMEOUT:
                 return False
-            self._throttle.refused([api_path], now)
+            self._throttle.record_rate_limit([api_path], now)
             self._next_slot = max(self._next_slot, resume_at)
         return True
 
@@ -253,22 +257,22 @@ class Http:
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
         answer = self._exchange("get", "v1/sys/health", {})
-        VAULT.add(Ending.DONE)
+        VAULT.add(RequestOutcome.DONE)
         body = _json_or_none(answer)
         if isinstance(body, dict) and ("sealed" in body or "initialized" in body):
             self._limit.prefix_works = True
             return body
         refused = HttpError(answer, body, prefix=self._prefix)
-        if self._may_be_of_the_prefix(refused):
+        if self._may_be_wrong_prefix(refused):
             raise _WrongPrefix(
                 f"Vault at {self._settings.address} does not know the path {self._prefix}/v1/",
                 hint="let the reverse proxy strip that prefix, or leave it out of the address",
                 everywhere=True,
             )
-        error = outage(refused, self._settings.address, database=False)
+        error = outage_from_error(refused, self._settings.address, database=False)
         raise error or VaultUnreachable(f"Vault answered {answer.status_code} for sys/health")
 
-    def _may_be_of_the_prefix(self, refused: HttpError) -> bool:
+    def _may_be_wrong_prefix(self, refused: HttpError) -> bool:
         """Return whether a 404 is ambiguous: outside ``/v1/`` OpenBao answers as for no secret."""
         is_bare = refused.not_found and refused.body == {"errors": []}
         return is_bare and bool(self._prefix) and not self._limit.prefix_works
@@ -313,7 +317,7 @@ class Http:
         headers = self._headers(place, token)
         if method == "patch":
             headers["Content-Type"] = "application/merge-patch+json"
-        pauses = iter(CATCH_UP if "X-Vault-Index" in headers else ())
+        pauses = iter(STANDBY_RETRY_PAUSES if "X-Vault-Index" in headers else ())
         while True:
             answer = self._exchange(method, f"v1/{place}", headers, json, write=write)
             if answer.status_code != HTTPStatus.TOO_MANY_REQUESTS:
@@ -321,14 +325,16 @@ class Http:
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 self._limit.prefix_works = True
                 self._raise_if_held(request, answer, headers)
-                VAULT.add(Ending.DONE)
+                VAULT.add(RequestOutcome.DONE)
                 return self._parse_success(answer, place, write=write, parse=parse)
             refused = HttpError(answer, _json_or_none(answer), json, prefix=self._prefix)
-            VAULT.add(Ending.UNAVAILABLE if refused.passes else Ending.REFUSED)
-            if self._may_be_of_the_prefix(refused):
+            VAULT.add(
+                RequestOutcome.UNAVAILABLE if refused.is_transient else RequestOutcome.REFUSED
+            )
+            if self._may_be_wrong_prefix(refused):
                 self._raise_if_prefix_is_wrong()
             # In both cases nothing was done, so a write may be repeated too.
-            if refused.behind and (pause := next(pauses, 0.0)):
+            if refused.is_standby_behind and (pause := next(pauses, 0.0)):
                 self.cancellation.sleep(pause)
             elif not (refused.rate_limited and self._limit.slow_down(place, refused.retry_after)):
                 raise self._error_for(refused, place, write=write)
@@ -337,7 +343,7 @@ class Http:
         self, request: str, answer: requests.Response, headers: dict[str, str]
     ) -> None:
         if is_held(answer, _WRAP_TTL if "X-Vault-Wrap-TTL" in headers else 0):
-            VAULT.add(Ending.REFUSED)
+            VAULT.add(RequestOutcome.REFUSED)
             self._limit.held.record(request, answer)
             raise Wrapped(answer, prefix=self._prefix)
         self._limit.held.forget(request)
@@ -372,12 +378,12 @@ class Http:
             raise NotVault("Vault's answer is not understood", hint="is a proxy in between?")
         new_token = _NEW_TOKEN.fullmatch(api_path)
         if (write or new_token) and (index := answer.headers.get("X-Vault-Index")):
-            self._limit.index = index, self._limit.clock() + INDEX_LIFE
+            self._limit.index = index, self._limit.clock() + INDEX_HEADER_SECONDS
         if new_token and cache == "MISS":
-            self._evict(body)  # the cache then ignores this token and its leases
+            self._evict_from_proxy_cache(body)  # the cache then ignores this token and its leases
         return body
 
-    def _evict(self, created: Any) -> None:
+    def _evict_from_proxy_cache(self, created: Any) -> None:
         with suppress(VaultUnreachable, KeyError, TypeError):
             entry = {"type": "token_accessor", "value": created["auth"]["accessor"]}
             for program in ("proxy", "agent"):
@@ -386,7 +392,7 @@ class Http:
 
     def _error_for(self, refused: HttpError, api_path: str, *, write: bool) -> Exception:
         database = write and bool(_DATABASE_PATH.fullmatch(api_path))
-        error = outage(refused, self._settings.address, database=database)
+        error = outage_from_error(refused, self._settings.address, database=database)
         if error is None:
             return refused
         if refused.status == HTTPStatus.TOO_MANY_REQUESTS:
@@ -404,9 +410,9 @@ class Http:
         write: bool = False,
     ) -> requests.Response:
         """Wait for a slot below ``max_rps``, then send a request; both can be cancelled."""
-        if pause := self._limit.turn(urgent=self.is_urgent):
+        if pause := self._limit.reserve_slot(urgent=self.is_urgent):
             self.cancellation.sleep(pause)
-        if pause := self._limit.room_in_window():
+        if pause := self._limit.reserve_window_slot():
             self.cancellation.sleep(pause)
         timeout = (TIMEOUT[0], self._settings.write_timeout) if write else TIMEOUT
         headers["X-Vault-Bridge-Nonce"] = os.urandom(12).hex()  # defeats a proxy's cache
@@ -415,11 +421,11 @@ class Http:
             send = partial(adapter.request, method, path, headers, json=json, timeout=timeout)
             return self.cancellation.run(send, write=write)
         except Cancelled:
-            VAULT.add(Ending.GIVEN_UP)
+            VAULT.add(RequestOutcome.GIVEN_UP)
             self.close()  # the abandoned request still uses this connection
             raise
         except OSError as error:  # includes the errors of `requests`
-            VAULT.add(Ending.NO_ANSWER)
+            VAULT.add(RequestOutcome.NO_ANSWER)
             self.close()
             failure = connection_error(error, self._settings, write=write)
             if self.proxied and isinstance(error, requests.exceptions.ReadTimeout):

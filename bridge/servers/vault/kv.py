@@ -11,14 +11,14 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
-from bridge.servers.vault.session import Session, data_of, missing
+from bridge.servers.vault.session import Session, data_of, missing_mount_error
 
-_MOUNT_KEPT = 60.0
+_MOUNT_CACHE_SECONDS = 60.0
 """Seconds for which a mount stays known as KV v2. Otherwise each poll of a missing path would take
 two requests, and the path of ``vault.requests`` is missing until somebody writes a request."""
 
 
-class Kv:
+class KvClient:
     """Reads KV v2 paths.
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, ``LoginRefused`` if it
@@ -39,7 +39,7 @@ class Kv:
         Raises ``VaultRefused`` with the reasons ``PathMissing``, ``PermissionDenied``, ``NotKvV2``,
         ``MountMissing``, ``NamespaceMissing`` and ``VaultRefused``.
         """
-        api = self._session.reads if patient else self._session.once
+        api = self._session.reads if patient else self._session.reads_without_retry
         try:
             answer = api.kv.read_secret_metadata(path.place, path.mount)
         except HttpError as error:
@@ -103,17 +103,17 @@ class Kv:
                 ),
             )
         if error.not_found:
-            return missing(error, path) or self._path_missing(path)
+            return missing_mount_error(error, path) or self._path_missing(path)
         return VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {error.text} for {path}")
 
     def _path_missing(self, path: Source) -> VaultError:
-        return self.unversioned(path) or VaultRefused(
+        return self.error_if_not_kv2(path) or VaultRefused(
             Reason.PATH_MISSING,
             f"there is nothing at {path} in Vault",
             hint=self._suggest_path(path) or "correct `path`, or write a version",
         )
 
-    def unversioned(self, path: Source) -> VaultRefused | None:
+    def error_if_not_kv2(self, path: Source) -> VaultRefused | None:
         """Return an error if the path's engine is known not to be KV version 2."""
         if boot_clock() < self._versioned_until.get(path.mount, 0.0):
             return None
@@ -122,7 +122,7 @@ class Kv:
             return None
         # A KV engine that was enabled without options has version 1, and reports none.
         if str((mount.get("options") or {}).get("version")) == "2":
-            self._versioned_until[path.mount] = boot_clock() + _MOUNT_KEPT
+            self._versioned_until[path.mount] = boot_clock() + _MOUNT_CACHE_SECONDS
             return None
         engine = mount.get("type")
         if engine not in ("kv", "generic"):
@@ -134,11 +134,13 @@ class Kv:
             hint=f"run `vault kv enable-versioning {encode.shell(f'{path.mount}/')}`",
         )
 
+    unversioned = error_if_not_kv2  # released name
+
     def _suggest_path(self, path: Source) -> str:
         """Return a hint naming an existing path that was probably meant; empty if none exists."""
         for mount, shorter in _candidate_paths(path):
             try:
-                self._session.once.kv.read_secret_metadata(shorter, mount)
+                self._session.reads_without_retry.kv.read_secret_metadata(shorter, mount)
             except (HttpError, VaultError):
                 continue
             keys = {"mount": (path.mount, mount), "path": (path.place, shorter)}
@@ -170,3 +172,7 @@ def _candidate_paths(path: Source) -> Iterator[tuple[str, str]]:
         for candidate in (below if first in _API_SEGMENTS else "", rest):
             if mount and candidate and (mount, candidate) != (path.mount, path.place):
                 yield mount, candidate
+
+
+# Former names, which are released.
+Kv = KvClient

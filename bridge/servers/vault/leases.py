@@ -14,24 +14,37 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from bridge.errors import NOT_UNDERSTOOD, LeaseLeft, VaultError, VaultRefused
+from bridge.errors import PARSE_ERRORS, LeaseNotRevoked, VaultError, VaultRefused
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
-from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, HttpError, Json
-from bridge.servers.vault.roles import VAULTS_OWN_MAX, Roles
-from bridge.servers.vault.session import Session, data_of, missing, remedy, updating
+from bridge.servers.vault.http import FORCED_TOKEN, STANDBY_RETRY_PAUSES, HttpError, Json
+from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL, Roles
+from bridge.servers.vault.session import (
+    Session,
+    data_of,
+    missing_mount_error,
+    refusal_remedy,
+    translating_post_errors,
+)
 
-__all__ = ["VAULTS_OWN_MAX", "Issued", "Leases", "refused_statement"]
+__all__ = [
+    "VAULTS_OWN_MAX",
+    "VAULT_DEFAULT_MAX_TTL",
+    "Issued",
+    "IssuedCredential",
+    "Leases",
+    "refused_statement",
+]
 
-LONGEST = "87600h"
+CUSTODY_RENEWAL_INCREMENT = "87600h"
 """Renewal increment for a custody token. Vault caps it at its maximum, which sets the expiry."""
 
 _REVOCATION_PENDING = -1
 
-_UNTIL_REVOKED = (0.05, 0.2, 0.75, 2.0)
+_REVOCATION_POLL_PAUSES = (0.05, 0.2, 0.75, 2.0)
 """Seconds before each lookup of a discarded lease; Vault revokes it in the background."""
 
 _UNSET: Json = dict.fromkeys(("no_parent", "no_default_policy", "renewable", "num_uses"))
@@ -53,7 +66,7 @@ def refused_statement(text: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Issued:
+class IssuedCredential:
     """A newly issued credential.
 
     Attributes:
@@ -81,7 +94,8 @@ class Leases:
         login: API path of these logins.
 
     Attributes:
-        held: Lease ids and accessors of existing generations; ``let_go`` spares them.
+        held: Lease ids and accessors of existing generations; ``revoke_token_unless_held`` spares
+            them.
     """
 
     def __init__(self, session: Session, custody: Custody | None, login: str) -> None:
@@ -103,7 +117,7 @@ class Leases:
 
     # --- a new credential ------------------------------------------------------------------------
 
-    def issue(self, role: Source, meta: dict[str, str]) -> Issued:
+    def issue(self, role: Source, meta: dict[str, str]) -> IssuedCredential:
         """Issue a leased credential under a new, still provisional custody token.
 
         No request is retried. If no answer comes, whatever was created expires on its own, since
@@ -129,30 +143,32 @@ class Leases:
         try:
             issued = self._issued(role, token, accessor)
         except BaseException:
-            self.let_go(accessor)
+            self.revoke_token_unless_held(accessor)
             raise
         if self._session.http.proxied:
             self._session.login.provisional.add(accessor)
         return issued
 
-    def let_go(self, accessor: str) -> None:
+    def revoke_token_unless_held(self, accessor: str) -> None:
         """Revoke a custody token unless a generation holds it; if that fails, it expires."""
         if accessor not in self.held:
             with suppress(VaultError):
                 self.revoke_token(accessor)
+
+    let_go = revoke_token_unless_held  # released name
 
     def discard(self, lease: str, accessor: str) -> bool:
         """Revoke a new credential that cannot be used; return whether its lease is seen to be gone.
 
         Its custody token alone does not take a lease of another namespace with it.
         """
-        self.let_go(accessor)
+        self.revoke_token_unless_held(accessor)
         if lease in self.held:
             return True  # a cache has repeated an answer, so there is no new credential
         with suppress(VaultError):
             self.revoke(lease)
         with suppress(VaultError):
-            for pause in _UNTIL_REVOKED:
+            for pause in _REVOCATION_POLL_PAUSES:
                 self._session.http.cancellation.sleep(pause)
                 if self.lease(lease) is None:
                     return True
@@ -161,7 +177,7 @@ class Leases:
     def _custody_token(self, role: Source, meta: dict[str, str]) -> Json:
         custody = self._custody
         if custody is None:
-            return self._session.aside(self._session.login.another)
+            return self._session.run_cancellable(self._session.login.log_in_for_extra_token)
         try:
             answer = self._session.writes.tokens.create(
                 role_name=quote(custody.token_role),
@@ -179,14 +195,14 @@ class Leases:
             ) from None
         return data_of(answer, "auth")
 
-    def _issued(self, role: Source, token: str, accessor: str) -> Issued:
+    def _issued(self, role: Source, token: str, accessor: str) -> IssuedCredential:
         try:
             answer = self._request_credential(role, token) or {"lease_id": ""}
             lease = str(answer["lease_id"] or "")
         except HttpError as error:
             raise _issue_error(error, role) from None
-        except NOT_UNDERSTOOD as error:
-            raise LeaseLeft(error) from None  # without its id, no lookup confirms its end
+        except PARSE_ERRORS as error:
+            raise LeaseNotRevoked(error) from None  # without its id, no lookup confirms its end
         if not lease:
             hint = "name a path that creates credentials, as in rabbitmq/creds/ROLE"
             raise VaultRefused(Reason.VAULT_REFUSED, f"{role} answers without a lease", hint=hint)
@@ -196,15 +212,15 @@ class Leases:
         lookup = None
         try:
             lookup = self._new_lease(lease, role)
-            return _usable(role, answer, lookup, accessor)
+            return _validated_credential(role, answer, lookup, accessor)
         except VaultRefused as error:
             is_gone = self.discard(lease, accessor)
             if is_gone and lookup:  # missing a lease that was never found proves nothing
                 raise
-            raise LeaseLeft(error, user) from None
+            raise LeaseNotRevoked(error, user) from None
 
     def _new_lease(self, lease: str, role: Source) -> Json:
-        for pause in (*CATCH_UP, 0.0):  # a standby may not have the lease yet
+        for pause in (*STANDBY_RETRY_PAUSES, 0.0):  # a standby may not have the lease yet
             if lookup := self.lease(lease):
                 return lookup
             self._session.http.cancellation.sleep(pause)
@@ -238,14 +254,14 @@ class Leases:
             denied = f"the bridge's token may not read the token role {self._custody.token_role}"
             if error.forbidden:
                 raise VaultRefused(Reason.PERMISSION_DENIED, denied) from None
-            message = f"Vault answered {error.text} at {error.place}"
+            message = f"Vault answered {error.text} at {error.api_path}"
             raise VaultRefused(Reason.VAULT_REFUSED, message) from None
 
     # --- leases ----------------------------------------------------------------------------------
 
     def lease(self, lease: str) -> Json | None:
         """Look up a lease; None if it is unknown, expired or revoked."""
-        with updating(ignore="invalid lease"):
+        with translating_post_errors(ignore="invalid lease"):
             return data_of(self._session.reads.leases.read_lease(lease))
         return None
 
@@ -254,7 +270,7 @@ class Leases:
 
         Raises ``VaultRefused`` with ``LeaseVanished`` if the database does not have ``user``.
         """
-        with updating():
+        with translating_post_errors():
             try:
                 self._session.writes.leases.renew_lease(lease)
             except HttpError as error:
@@ -265,12 +281,12 @@ class Leases:
 
     def shorten(self, lease: str, seconds: float) -> None:
         """Shorten a lease to these seconds. Vault then revokes it, even if the bridge is gone."""
-        with updating():
+        with translating_post_errors():
             self._session.writes.leases.renew_lease(lease, max(1, int(seconds)))
 
     def revoke(self, lease: str) -> None:
         """Revoke a lease asynchronously; Vault retries if its database does not answer."""
-        with updating():  # hvac has no `sync`, and would wait for the database
+        with translating_post_errors():  # hvac has no `sync`, and would wait for the database
             self._session.write("sys/leases/revoke", {"lease_id": lease, "sync": False})
 
     # --- custody ---------------------------------------------------------------------------------
@@ -279,7 +295,7 @@ class Leases:
         """Look up a custody token; None if it is unknown, expired or revoked."""
         token = None
         # "bad token" is a 403, for a token that has expired and is still being revoked.
-        with updating(ignore="invalid accessor|bad token"):
+        with translating_post_errors(ignore="invalid accessor|bad token"):
             token = data_of(self._session.reads.tokens.lookup_accessor(accessor))
         if token and token.get("num_uses") == _REVOCATION_PENDING:
             # If a seal or a restart cuts its revocation short, Vault shows it until it expires.
@@ -298,17 +314,19 @@ class Leases:
 
     def renew_token(self, accessor: str) -> None:
         """Renew a custody token for as long as Vault permits."""
-        with updating():
-            self._session.writes.tokens.renew_accessor(accessor, LONGEST)
+        with translating_post_errors():
+            self._session.writes.tokens.renew_accessor(accessor, CUSTODY_RENEWAL_INCREMENT)
         self._session.login.provisional.discard(accessor)
 
     def revoke_token(self, accessor: str) -> None:
         """Revoke a custody token, and with it any lease that it owns."""
-        with updating():
+        with translating_post_errors():
             self._session.writes.tokens.revoke_accessor(accessor)
 
 
-def _usable(role: Source, answer: Json, lookup: Json, accessor: str) -> Issued:
+def _validated_credential(
+    role: Source, answer: Json, lookup: Json, accessor: str
+) -> IssuedCredential:
     """Return the credential in an answer. Raises ``VaultRefused`` if the bridge cannot hold it."""
     lease = str(answer["lease_id"])
     if not lease.startswith(role.lease_prefix):
@@ -316,7 +334,7 @@ def _usable(role: Source, answer: Json, lookup: Json, accessor: str) -> Issued:
         hint = "name the path as Vault has it, without a namespace or a gateway's alias"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
     try:
-        return Issued(
+        return IssuedCredential(
             lease,
             accessor,
             {**answer["data"]},
@@ -324,7 +342,7 @@ def _usable(role: Source, answer: Json, lookup: Json, accessor: str) -> Issued:
             ttl=int(answer.get("lease_duration") or 0),
             renewable=bool(answer.get("renewable")),
         )
-    except NOT_UNDERSTOOD:
+    except PARSE_ERRORS:
         message = f"Vault's answer for {role} is not understood"
         raise VaultRefused(Reason.VAULT_REFUSED, message) from None
 
@@ -340,7 +358,7 @@ def _reports_missing(error: HttpError, user: str) -> bool:
 
 def _issue_error(error: HttpError, role: Source) -> VaultError:
     reason, message = Reason.VAULT_REFUSED, f"Vault answered {error.text} for {role}"
-    hint = remedy(error)
+    hint = refusal_remedy(error)
     if error.forbidden:
         capability = "read" if role.request[0] == "GET" else "update"
         reason = Reason.CUSTODY_REFUSED
@@ -354,7 +372,7 @@ def _issue_error(error: HttpError, role: Source) -> VaultError:
         hint = "correct the role's `creation_statements`"
         if MASK in refused:
             hint += "; `vault read` of that path shows the masked part"
-    return missing(error, role) or VaultRefused(reason, message, hint=hint)
+    return missing_mount_error(error, role) or VaultRefused(reason, message, hint=hint)
 
 
 _ON_LOGIN_ROLE = "on the role that the bridge logs in with; `vault-bridge policy` prints it"
@@ -368,3 +386,8 @@ def _custody_hint(error: HttpError) -> str:
         return f"set `token_num_uses=0` {_ON_LOGIN_ROLE}"
     hint = "`vault-bridge policy` prints the role and what the bridge's token needs for it"
     return error.with_login_hint(hint)
+
+
+# Former names, which are released.
+VAULTS_OWN_MAX = VAULT_DEFAULT_MAX_TTL
+Issued = IssuedCredential

@@ -14,7 +14,7 @@ from bridge.errors import VaultUnreachable
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import Session, data_of
 
-MOST_NAMES = 1_000_000
+NO_LIMIT = 1_000_000
 """A ``limit`` that no folder reaches."""
 
 
@@ -26,11 +26,11 @@ class Listing:
     requests: int = 1
 
 
-def list_folder(session: Session, folder: str, *, patient: bool) -> Listing:
+def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
     """Return all names in a folder, given as an API path. Raises as ``Session.read`` does."""
     if folder not in session.paged_folders:
         try:
-            names = _names(session, folder, f"list=true&limit={MOST_NAMES}", patient)
+            names = _names(session, folder, f"list=true&limit={NO_LIMIT}", retry)
         except HttpError as error:
             if not error.forbidden:
                 raise
@@ -40,24 +40,24 @@ def list_folder(session: Session, folder: str, *, patient: bool) -> Listing:
             if names:
                 return Listing(names)
 
-    page = _names(session, folder, "list=true", patient)
+    page = _names(session, folder, "list=true", retry)
     names = list(page)
     requests = 1
     while page:
-        page = _page_after(session, folder, max(page), patient)
+        page = _page_after(session, folder, max(page), retry)
         names += page
         requests += 1
     return Listing(names, requests)
 
 
-def scan_folder(session: Session, folder: str, *, patient: bool) -> list[str]:
+def scan_folder(session: Session, folder: str, *, retry: bool) -> list[str]:
     """Return all paths below a folder. A scan has no pages, so ``pagination_limit`` denies it."""
-    return _names(session, folder, f"scan=true&limit={MOST_NAMES}", patient)
+    return _names(session, folder, f"scan=true&limit={NO_LIMIT}", retry)
 
 
-def _page_after(session: Session, folder: str, last: str, patient: bool) -> list[str]:
+def _page_after(session: Session, folder: str, last: str, retry: bool) -> list[str]:
     try:
-        names = _names(session, folder, f"list=true&after={quote(last, safe='')}", patient)
+        names = _names(session, folder, f"list=true&after={quote(last, safe='')}", retry)
     except HttpError as error:
         if error.not_found and error.body is not None and not error.errors:
             return []  # no name follows
@@ -65,8 +65,8 @@ def _page_after(session: Session, folder: str, last: str, patient: bool) -> list
     return [name for name in names if name > last]  # a server without pages repeats them all
 
 
-def _names(session: Session, folder: str, query: str, patient: bool) -> list[str]:
-    names = data_of(session.read(f"{quote(folder)}?{query}", patient=patient)).get("keys", [])
+def _names(session: Session, folder: str, query: str, retry: bool) -> list[str]:
+    names = data_of(session.read(f"{quote(folder)}?{query}", patient=retry)).get("keys", [])
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise VaultUnreachable(f"Vault's list of {folder} is not understood")
     return names

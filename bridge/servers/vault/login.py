@@ -18,38 +18,41 @@ from urllib.parse import quote
 
 import requests
 
-from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
+from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, Auth, JwtLogin
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault.answers import REFUSED_TOKEN
-from bridge.servers.vault.credential import Credential, Files, text_of
+from bridge.servers.vault.credential import Files, LoginCredential, text_of
 from bridge.servers.vault.denials import Denials
 from bridge.servers.vault.http import Api, Http, HttpError, Json
-from bridge.servers.vault.token_end import TokenEnd, is_cut_short, token_end
+from bridge.servers.vault.token_expiry import TokenExpiry, find_token_expiry, is_cut_short
 
-LOCKOUT = 960.0
+LOCKOUT_SECONDS = 960.0
 """Seconds before a refused credential is tried again while its files are unchanged.
 
 Vault counts refusals until 15 minutes pass without one.
 """
 
-MOST_REFUSALS = 4
-"""Refusals within ``LOCKOUT`` after which nothing is tried, since the fifth would lock the role."""
+MAX_REFUSALS = 4
+"""Refusals within ``LOCKOUT_SECONDS`` after which nothing is tried.
 
-RETRY = 10.0
+The fifth would lock the role.
+"""
+
+LOGIN_RETRY_SECONDS = 10.0
 """Seconds before another try after a failure that Vault does not count towards a lockout."""
 
 REVOKE_WAIT = 1.5
 """Maximum seconds by which revoking the token may delay an exit."""
 
-YOUNG = 60.0
+PRESUMED_ALIVE_SECONDS = 60.0
 """Seconds for which a token without ``lookup-self`` is assumed to be alive before each test."""
 
 RENEW_AT = 2 / 3
 REPLACE_AT = 0.9
 """Fractions of a token's TTL after which it is renewed, and replaced if that did not help."""
 
-LEAST_MARGIN = 2.0
+MIN_EXPIRY_MARGIN = 2.0
 """Minimum seconds before expiry at which a token is replaced, however short its last renewal.
 
 Vault reports whole seconds, so the token may expire a second early; the login takes time too.
@@ -66,7 +69,7 @@ _HVAC_LOGINS: dict[str, Callable[[Api, str, Json], Any]] = {
 hvac's certificate login would load the PEM files, which the TLS context has already.
 """
 
-_MOST_GRANTED = 10_000
+_MAX_GRANTED_REQUESTS = 10_000
 
 _NEVER = "0001-01-01T00:00:00Z"
 
@@ -78,10 +81,10 @@ class _Token:
     Attributes:
         sent: When it was requested, on this machine's clock.
         ttl: Seconds from ``sent``; 0 if it does not expire.
-        whole: The initial TTL. If a renewal grants less, the token has reached its maximum.
+        initial_ttl: The initial TTL. If a renewal grants less, the token has reached its maximum.
         role: The AppRole's name, if Vault reports it.
         policies: The names of its policies, if it comes from a login.
-        unknown: Whether its lookup failed, so that its TTL is unknown.
+        is_ttl_unknown: Whether its lookup failed, so that its TTL is unknown.
         has_limited_uses: Whether each request uses it up a little.
         is_cut_short: Whether its latest renewal has reached a maximum TTL.
     """
@@ -90,10 +93,10 @@ class _Token:
     sent: float
     ttl: float = 0.0
     renewable: bool = False
-    whole: float = 0.0
+    initial_ttl: float = 0.0
     role: str = ""
     policies: frozenset[str] = frozenset()
-    unknown: bool = False
+    is_ttl_unknown: bool = False
     has_limited_uses: bool = False
     is_cut_short: bool = False
 
@@ -103,11 +106,11 @@ class _Token:
 
     @property
     def replace_at(self) -> float:
-        margin = min(LEAST_MARGIN, self.whole / 4)  # so a new token is never due
+        margin = min(MIN_EXPIRY_MARGIN, self.initial_ttl / 4)  # so a new token is never due
         return self.sent + min(self.ttl * REPLACE_AT, self.ttl - margin)
 
 
-def login_place(auth: Auth) -> str:
+def login_path(auth: Auth) -> str:
     """Return the API path of the login endpoint; empty if the method has none."""
     return f"auth/{quote(auth.mount)}/login" if auth.logs_in else ""
 
@@ -143,7 +146,7 @@ class Login:
         self._auth = auth
         self._clock = clock
         self._token: _Token | None = None
-        self._credential = Credential(http, auth, given, tokenless=tokenless)
+        self._credential = LoginCredential(http, auth, given, tokenless=tokenless)
         self._token_files: Files = ()
         self._refused_files: Files | None = None
         self._refusal_times: tuple[float, ...] = ()
@@ -177,10 +180,12 @@ class Login:
             return self._token.text
 
     @property
-    def known(self) -> str:
+    def current_token(self) -> str:
         """The current token, without logging in; empty if there is none."""
         token = self._token
         return token.text if token else ""
+
+    known = current_token  # released name
 
     def forget(self, dead_token: str = "") -> None:
         """Forget the token; the next call logs in.
@@ -212,24 +217,28 @@ class Login:
             if not self._http.proxied or api.lookup_self()["data"]["id"] == token:
                 api.revoke_self()
 
-    def is_due(self) -> bool:
+    def is_renewal_due(self) -> bool:
         """Return whether ``keep`` has something to do.
 
         False while there is no token: ``keep`` would only wait for a thread that is logging in.
         """
         if self._token is None:
             return False
-        return not self._auth.logs_in or self.pause == 0.0
+        return not self._auth.logs_in or self.seconds_until_renewal == 0.0
 
-    def keep(self) -> None:
+    is_due = is_renewal_due  # released name
+
+    def renew_if_due(self) -> None:
         """Renew or replace the token if that is due; errors are not reported.
 
         Errors do not matter while the old token is alive, and once it is dead, reads report them.
         """
         with self._lock:
-            self._keep()
+            self._renew_or_replace()
 
-    def _keep(self) -> None:
+    keep = renew_if_due  # released name
+
+    def _renew_or_replace(self) -> None:
         token, now = self._token, self._clock()
         if token is None:
             return
@@ -240,7 +249,7 @@ class Login:
                 with suppress(VaultError):
                     self._token = self._log_in()
                 return
-            if token.unknown and now >= self._next_try:
+            if token.is_ttl_unknown and now >= self._next_try:
                 self._retry_lookup(token, now)
         elif token.ttl and now >= token.replace_at:
             if now >= self._next_try:
@@ -252,10 +261,10 @@ class Login:
             self._renew(token, now)
 
     @property
-    def pause(self) -> float | None:
+    def seconds_until_renewal(self) -> float | None:
         """Seconds until the next call of ``keep`` is due; None if none is needed."""
         token = self._token
-        if token and token.unknown:
+        if token and token.is_ttl_unknown:
             return max(0.0, self._next_try - self._clock())
         if token is None or not token.ttl:
             return None
@@ -264,10 +273,16 @@ class Login:
         due = token.renew_at if token.renewable else token.replace_at
         return max(0.0, max(due, self._next_try) - self._clock())
 
+    pause = seconds_until_renewal  # released name
+
     def record_granted(self, token: str, request: str) -> None:
         """Record that Vault has not denied a request."""
         self.denials.forget(request)
-        if self._lookup_forbidden and token == self.known and len(self._granted) < _MOST_GRANTED:
+        if (
+            self._lookup_forbidden
+            and token == self.current_token
+            and len(self._granted) < _MAX_GRANTED_REQUESTS
+        ):
             self._granted.add(request)
 
     @property
@@ -286,19 +301,19 @@ class Login:
             if self._token is None or self._token.text != token:
                 return True
             if not self._lookup_forbidden:
-                return not self.may_look_at_itself()
+                return not self.may_lookup_self()
             # Its lookup was denied from the start, so only a right that it has lost is evidence.
             if request in self._granted:
                 return True
             if self._clock() < self._presumed_alive_until:
                 return False
-            self._presumed_alive_until = self._clock() + YOUNG
-            if self.may_look_at_itself():
+            self._presumed_alive_until = self._clock() + PRESUMED_ALIVE_SECONDS
+            if self.may_lookup_self():
                 self._lookup_forbidden = False  # the policy was repaired
                 return False
             return not self._why_no_further_login()  # only a login can tell, if one can be spared
 
-    def may_look_at_itself(self) -> bool:
+    def may_lookup_self(self) -> bool:
         """Return whether the token may use ``lookup-self``. Raises ``VaultUnreachable``."""
         with self._lock:
             try:
@@ -307,7 +322,9 @@ class Login:
                 return not error.forbidden
             return True
 
-    def take_as_alive(self) -> None:
+    may_look_at_itself = may_lookup_self  # released name
+
+    def record_lookup_forbidden(self) -> None:
         """Record that even a new token is denied ``lookup-self``: a 403 there proves nothing.
 
         Raises:
@@ -325,6 +342,8 @@ class Login:
                 everywhere=False,
             )
         self._lookup_forbidden = True
+
+    take_as_alive = record_lookup_forbidden  # released name
 
     def replace_if_denied(self, token: str, request: str) -> bool:
         """Log in again if a request has been denied for a while; return whether the token is new.
@@ -382,7 +401,7 @@ class Login:
         elif self._credential.given:
             step = "log in again"
         elif not self._auth.logs_in:
-            step = f"put a new token into {self._credential.names[0]}"
+            step = f"put a new token into {self._credential.file_paths[0]}"
         else:
             step = self._relogin_obstacle
         return f"a further policy needs a new login ({step})" if step else ""
@@ -392,7 +411,7 @@ class Login:
         """Name of the AppRole of the login, if Vault has reported it."""
         return self._token.role if self._token else ""
 
-    def credential_end(self) -> float | None:
+    def credential_expiry(self) -> float | None:
         """Return when the secret id or the file's token expires, in seconds since the epoch.
 
         None if that is unknown, or an agent seems to replace the token.
@@ -401,30 +420,32 @@ class Login:
             VaultError: As ``token``.
         """
         if not self._auth.logs_in:
-            end = self.token_end()
-            return end.at if end and not end.like_an_agents else None
+            expiry = self.token_expiry()
+            return expiry.at if expiry and not expiry.like_an_agents else None
         self.token()
         expiration = str((self._look_up_secret_id() or {}).get("expiration_time", _NEVER))
         try:
-            return None if expiration == _NEVER else instant(expiration) / 1e9
+            return None if expiration == _NEVER else parse_nanoseconds(expiration) / 1e9
         except ValueError:
             return None
 
+    credential_end = credential_expiry  # released name
+
     @property
-    def is_token_ending(self) -> bool:
+    def is_token_at_max_ttl(self) -> bool:
         """Whether a renewal of the token in a file was cut short. This never blocks."""
         token = self._token
         return token is not None and token.is_cut_short and not self._auth.logs_in
 
-    def token_end(self) -> TokenEnd | None:
+    def token_expiry(self) -> TokenExpiry | None:
         """Return the end of the token in a file; None without one. Raises as ``token``."""
         if self._auth.logs_in:
             return None
         with self._lock:
             text, token = self.token(), self._token
-            if token and not token.ttl and not token.unknown:
+            if token and not token.ttl and not token.is_ttl_unknown:
                 return None  # it does not expire
-            return token_end(self._http.api(text))
+            return find_token_expiry(self._http.api(text))
 
     def _look_up_secret_id(self) -> Json | None:
         """Return the secret id's data: empty if Vault has none, None if Vault does not say."""
@@ -443,7 +464,7 @@ class Login:
         except (NotVault, KeyError, TypeError, ValueError):
             return None
 
-    def another(self) -> Json:
+    def log_in_for_extra_token(self) -> Json:
         """Log in for an additional token, such as a custody token; return the answer's ``auth``.
 
         Raises:
@@ -456,10 +477,12 @@ class Login:
                 "a token file cannot provide a second token: `vault.custody` is needed"
             )
         if not files:
-            raise self._credential.unreadable()
+            raise self._credential.unreadable_file_error()
         with self._lock:
             self._respect_lockout(files)
             return self._request_auth(files)
+
+    another = log_in_for_extra_token  # released name
 
     # --- renewal and login -----------------------------------------------------------------------
 
@@ -472,13 +495,17 @@ class Login:
                 granted = float(self._http.api(token.text).tokens.lookup_self()["data"]["ttl"]) + 1
             else:
                 granted = float(answer["auth"]["lease_duration"])
-        except (HttpError, VaultUnreachable, *NOT_UNDERSTOOD):
+        except (HttpError, VaultUnreachable, *PARSE_ERRORS):
             remaining = token.sent + token.ttl - now
-            self._next_try = now + (max(remaining / 3, 0.5) if remaining > 0 else RETRY)
+            self._next_try = now + (
+                max(remaining / 3, 0.5) if remaining > 0 else LOGIN_RETRY_SECONDS
+            )
             if replaceable:
                 self._next_try = min(self._next_try, token.replace_at)
         else:
-            at_max_ttl = granted < (token.whole * REPLACE_AT if replaceable else LEAST_MARGIN)
+            at_max_ttl = granted < (
+                token.initial_ttl * REPLACE_AT if replaceable else MIN_EXPIRY_MARGIN
+            )
             self._token = replace(
                 token,
                 sent=now,
@@ -488,10 +515,10 @@ class Login:
             )
 
     def _retry_lookup(self, token: _Token, now: float) -> None:
-        self._next_try = now + min(max(1.0, now - token.sent), LOCKOUT)
+        self._next_try = now + min(max(1.0, now - token.sent), LOCKOUT_SECONDS)
         with suppress(VaultUnreachable):
             looked_up = self._look_up_token(token.text, now)
-            if not looked_up.unknown:
+            if not looked_up.is_ttl_unknown:
                 self._token, self._next_try = looked_up, 0.0
 
     def _log_in(self) -> _Token:
@@ -506,15 +533,15 @@ class Login:
     def _usable_files(self) -> Files:
         files = self._credential.read()
         if not files:
-            raise self._credential.unreadable()
+            raise self._credential.unreadable_file_error()
         self._respect_lockout(files)
         return files
 
     def _adopt(self, token: _Token, files: Files) -> _Token:
         self._token_files, self._refused_files, self._refusal_times = files, None, ()
-        self._next_try = token.sent + 1.0 if token.unknown else 0.0
+        self._next_try = token.sent + 1.0 if token.is_ttl_unknown else 0.0
         self._relogin_obstacle = ""
-        self._presumed_alive_until = token.sent + YOUNG
+        self._presumed_alive_until = token.sent + PRESUMED_ALIVE_SECONDS
         self._granted = set()
         if self._auth.secret_id and not token.has_limited_uses:
             self._lookup_forbidden = self._is_lookup_denied(token)
@@ -546,10 +573,10 @@ class Login:
                 sent=sent,
                 ttl=ttl,
                 renewable=bool(data.get("renewable")) and ttl > 0,
-                whole=ttl,
+                initial_ttl=ttl,
             )
         except (HttpError, NotVault, KeyError, TypeError, ValueError):
-            return _Token(text=text, sent=sent, unknown=True)
+            return _Token(text=text, sent=sent, is_ttl_unknown=True)
 
     def _request_token(self, files: Files, sent: float) -> _Token:
         answer = self._request_auth(files)
@@ -562,7 +589,7 @@ class Login:
                 sent=sent,
                 ttl=ttl,
                 renewable=renewable,
-                whole=ttl,
+                initial_ttl=ttl,
                 role=role,
                 policies=frozenset(answer.get("policies") or ()),
                 has_limited_uses=bool(answer.get("num_uses")),
@@ -592,14 +619,14 @@ class Login:
     def _send_login(self, body: Json) -> Any:
         if hvac_login := _HVAC_LOGINS.get(self._auth.key):
             return hvac_login(self._http.api(), self._auth.mount, body)
-        return self._http.post(login_place(self._auth), "", body)
+        return self._http.post(login_path(self._auth), "", body)
 
     def _refusal(self, files: Files, error: HttpError) -> VaultError:
         auth_path = f"auth/{self._auth.mount}"
         if error.status not in (requests.codes.bad_request, requests.codes.forbidden):
             hint = "is anything mounted there?" if error.not_found else ""
             return VaultUnreachable(f"the login at {auth_path} failed ({error.text})", hint=hint)
-        hint = f"check {' and '.join(self._credential.names)}"
+        hint = f"check {' and '.join(self._credential.file_paths)}"
         if error.forbidden:  # also the answer for a method that is not enabled
             hint += ", `vault.auth.mount` and `vault.namespace`"
         if method_hint := self._auth.refusal_hint(forbidden=error.forbidden):
@@ -612,7 +639,7 @@ class Login:
         return refused
 
     def _record_denial(self, files: Files, error: LoginRefused) -> LoginRefused:
-        self._last_denial = files, self._clock() + RETRY, error
+        self._last_denial = files, self._clock() + LOGIN_RETRY_SECONDS, error
         return error
 
     def _respect_lockout(self, files: Files) -> None:
@@ -621,7 +648,7 @@ class Login:
             denied_files, until, error = self._last_denial
             if denied_files == files and now < until:
                 raise LoginRefused(error.message, hint=error.hint)
-        if self._refusal_times and self._refusal_times[-1] <= now - LOCKOUT:
+        if self._refusal_times and self._refusal_times[-1] <= now - LOCKOUT_SECONDS:
             self._refusal_times = ()  # Vault resets its count after this long without a refusal
         if self._refusal_times and self._refused_files == files:
             raise LoginRefused(
@@ -629,9 +656,13 @@ class Login:
                 hint="put a fresh one in place; the same one is not tried again for a while,"
                 " because Vault locks roles out",
             )
-        if len(self._refusal_times) >= MOST_REFUSALS:
+        if len(self._refusal_times) >= MAX_REFUSALS:
             raise LoginRefused(
-                f"Vault has refused {MOST_REFUSALS} credentials in a row",
+                f"Vault has refused {MAX_REFUSALS} credentials in a row",
                 hint="nothing is tried for a while, because Vault locks roles out; a restart of"
                 " the bridge tries at once",
             )
+
+
+# Former names, which are released.
+login_place = login_path

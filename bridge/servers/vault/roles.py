@@ -12,13 +12,13 @@ from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
-from bridge.servers.vault.session import Session, data_of, refusal
-from bridge.servers.vault.user_places import user_place_of
+from bridge.servers.vault.session import Session, data_of, error_for_response
+from bridge.servers.vault.user_locations import user_location_of
 
-VAULTS_OWN_MAX = 768 * 3600.0
+VAULT_DEFAULT_MAX_TTL = 768 * 3600.0
 """Vault's default maximum in seconds, if neither the role nor the mount has one."""
 
-_SERVER_TTLS_KEPT = 300.0
+_SERVER_TTL_CACHE_SECONDS = 300.0
 """Seconds between two reads of the server's TTLs, which only its restart changes."""
 
 
@@ -40,18 +40,20 @@ class Roles:
             message = f"there is no role {role.role_name} in {role.mount}/"
             denied = f"the bridge's token may not read the role of {role}"
             absent = VaultRefused(Reason.ROLE_MISSING, message)
-            raise refusal(error, role, api_path, "read", denied=denied, absent=absent) from None
+            raise error_for_response(
+                error, role, api_path, "read", denied=denied, absent=absent
+            ) from None
 
     def lifetimes(self, role: Source, *, patient: bool = True) -> RoleDocument:
         """Read the TTLs that Vault applies: it caps those of the role at the mount's maximum."""
         data = self.definition(role, patient=patient)
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
-        self.require_own_namespace(role, patient=patient)
-        mount = self.effective(role.mount, f"roles/{role.role_name}", patient=patient)
+        self.require_own_namespace(role, retry=patient)
+        mount = self.effective_ttls(role.mount, f"roles/{role.role_name}", retry=patient)
         return _capped_by(mount, role, data)
 
-    def require_own_namespace(self, role: Source, *, patient: bool) -> None:
+    def require_own_namespace(self, role: Source, *, retry: bool) -> None:
         """Refuse a path that begins with a namespace: no custody token ends its leases (I10)."""
         first, *rest = f"{role.mount}/{role.place}".split("/")
         if len(rest) < len(("mount", "creds", "role")) or first in self._no_namespaces:
@@ -59,7 +61,7 @@ class Roles:
         mounts: Json = {}
         with suppress(HttpError, NotVault):  # only a namespace has a `sys/` of its own
             api_path = f"{quote(first)}/sys/internal/ui/mounts"
-            mounts = data_of(self._session.read(api_path, patient=patient))
+            mounts = data_of(self._session.read(api_path, patient=retry))
         if "secret" not in mounts:
             self._no_namespaces.add(first)
             return
@@ -69,10 +71,14 @@ class Roles:
             hint="give this secret to a bridge whose `vault.namespace` is the engine's",
         )
 
-    def capped(self, role: Source, api_path: str, data: Json, *, patient: bool) -> RoleDocument:
+    def capped_ttls(
+        self, role: Source, api_path: str, data: Json, *, patient: bool
+    ) -> RoleDocument:
         """Return the TTLs in a role's definition, capped by those of its mount."""
         mount, folder, name = api_path.rsplit("/", 2)
-        return _capped_by(self.effective(mount, f"{folder}/{name}", patient=patient), role, data)
+        return _capped_by(self.effective_ttls(mount, f"{folder}/{name}", retry=patient), role, data)
+
+    capped = capped_ttls  # released name
 
     def find(self, role: Source, api_path: str, *, patient: bool) -> Json | None:
         """Read a role at an API path; None if the engine keeps no roles there."""
@@ -82,9 +88,9 @@ class Roles:
             if error.status == HTTPStatus.METHOD_NOT_ALLOWED or _is_unrouted(error):
                 return None
             absent = VaultRefused(Reason.ROLE_MISSING, f"there is no role at {api_path}")
-            raise refusal(error, role, api_path, "read", absent=absent) from None
+            raise error_for_response(error, role, api_path, "read", absent=absent) from None
 
-    def methods(self, role: Source, *, patient: bool = True) -> frozenset[str]:
+    def issuing_http_methods(self, role: Source, *, patient: bool = True) -> frozenset[str]:
         """Return the HTTP methods of the path that issues credentials; empty if Vault omits them.
 
         This is `vault path-help`, which any token may request, and which issues nothing.
@@ -94,7 +100,7 @@ class Roles:
             answer = self._session.read(f"{quote(api_path)}?help=1", patient=patient)
         except HttpError as error:
             if not _is_unrouted(error):
-                raise refusal(error, role, api_path, "read") from None
+                raise error_for_response(error, role, api_path, "read") from None
             message = f"no engine in Vault serves {role}"
             hint = "correct `path`; `vault secrets list` and `vault path-help MOUNT` help"
             raise VaultRefused(Reason.MOUNT_MISSING, message, hint=hint) from None
@@ -102,29 +108,31 @@ class Roles:
         methods = {str(key).upper() for operations in paths.values() for key in operations}
         return frozenset(methods & {"GET", "POST"})
 
+    methods = issuing_http_methods  # released name
+
     def max_lease_ttl(self, mount: str, below: str) -> float:
         """Read a mount's effective maximum lease TTL, also on OpenBao; 0 if that is not granted."""
-        return self.effective(mount, below).max_ttl
+        return self.effective_ttls(mount, below).max_ttl
 
-    def effective(self, mount: str, below: str, *, patient: bool = True) -> RoleDocument:
+    def effective_ttls(self, mount: str, below: str, *, retry: bool = True) -> RoleDocument:
         """Read a mount's TTLs, or the server's where it has none; 0 for those that are not known.
 
         Args:
             below: A path in the mount on which the bridge has some capability.
         """
-        own = self.mount(f"{mount}/{below}", patient=patient)
+        own = self.mount_ttls(f"{mount}/{below}", patient=retry)
         if own.default_ttl and own.max_ttl:
             return own
         now = boot_clock()
         due, ttls = self._tunings.get((mount, own), (now, own))
         if due <= now:
             with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
-                answer = self._session.read(f"sys/mounts/{quote(mount)}/tune", patient=patient)
+                answer = self._session.read(f"sys/mounts/{quote(mount)}/tune", patient=retry)
                 ttls = _ttls_of(data_of(answer))
-            self._tunings[mount, own] = now + _SERVER_TTLS_KEPT, ttls
+            self._tunings[mount, own] = now + _SERVER_TTL_CACHE_SECONDS, ttls
         return ttls
 
-    def mount(self, path: str, *, patient: bool = True) -> RoleDocument:
+    def mount_ttls(self, path: str, *, patient: bool = True) -> RoleDocument:
         """Read the TTLs of the mount that serves a path; 0 for those that Vault does not report.
 
         For a mount that is not tuned, Vault reports the server's TTLs and OpenBao 0. Any capability
@@ -134,6 +142,8 @@ class Roles:
             answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
             self._mounts[path] = _ttls_of(data_of(answer)["config"])
         return self._mounts.get(path, RoleDocument(0.0, 0.0))
+
+    mount = mount_ttls  # released name
 
 
 def _ttls_of(tuning: Json) -> RoleDocument:
@@ -146,10 +156,10 @@ def _capped_by(mount: RoleDocument, role: Source, data: Json) -> RoleDocument:
     except (KeyError, TypeError, ValueError):
         message = f"Vault's answer on the role of {role} is not understood"
         raise VaultUnreachable(message) from None
-    max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULTS_OWN_MAX)
-    default_ttl = min(default_ttl or mount.default_ttl or VAULTS_OWN_MAX, max_ttl)
-    place = user_place_of(data)
-    return RoleDocument(default_ttl, max_ttl, user_place=place.write() if place else "")
+    max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULT_DEFAULT_MAX_TTL)
+    default_ttl = min(default_ttl or mount.default_ttl or VAULT_DEFAULT_MAX_TTL, max_ttl)
+    location = user_location_of(data)
+    return RoleDocument(default_ttl, max_ttl, user_place=location.write() if location else "")
 
 
 def _is_unrouted(error: HttpError) -> bool:

@@ -21,7 +21,7 @@ from bridge.servers.vault.login import Login
 READ_TRIES = 3
 _T = TypeVar("_T")
 
-SHORT = 2.0
+MAX_RETRY_WAIT = 2.0
 """Longest ``Retry-After`` in seconds to honour; beyond it the read waits for the next poll."""
 
 
@@ -34,7 +34,7 @@ class Session:
     Attributes:
         namespace: The namespace of its requests; empty for the root namespace.
         reads: hvac's API for requests that may be repeated; it retries after transient errors.
-        once: hvac's API for reads without retries.
+        reads_without_retry: hvac's API for reads without retries.
         writes: hvac's API for writes, which are sent once.
         paged_folders: The folders that have denied a list of all their names at once.
     """
@@ -43,18 +43,18 @@ class Session:
         self.http = http
         self.namespace = namespace
         self.login = login
-        self.reads = Api(partial(self._send, patient=True))
-        self.once = Api(self._send)
+        self.reads = Api(partial(self._send, retry=True))
+        self.reads_without_retry = Api(self._send)
         self.writes = Api(partial(self._send, write=True))
         self.paged_folders: set[str] = set()
 
     def read(self, api_path: str, *, patient: bool = True) -> Any:
         """Read any API path; if ``patient``, retry after transient errors."""
-        return self._send("get", api_path, patient=patient)
+        return self._send("get", api_path, retry=patient)
 
     def read_bytes(self, api_path: str, *, patient: bool = True) -> bytes:
         """Read, and return the unparsed answer."""
-        return bytes(self._send("get", api_path, patient=patient, parse=False))
+        return bytes(self._send("get", api_path, retry=patient, parse=False))
 
     def write(self, api_path: str, body: Json) -> Any:
         """Post once. After a 403 nothing was done, so a dead token is replaced here too."""
@@ -69,12 +69,12 @@ class Session:
         method: str,
         api_path: str,
         body: Json | None = None,
-        patient: bool = False,
+        retry: bool = False,
         **options: Any,
     ) -> Any:
         call = partial(self._request, method, api_path, body, **options)
         request = f"{method} {api_path}"
-        if not patient:
+        if not retry:
             return self._with_token(call, request)
         retrying = Retrying(
             retry=retry_if_exception(_is_retryable),
@@ -97,7 +97,7 @@ class Session:
             if not error.forbidden:
                 self.login.record_granted(token, request)
                 raise
-            if not self.aside(lambda: self.login.replace_if_denied(token, request)):
+            if not self.run_cancellable(lambda: self.login.replace_if_denied(token, request)):
                 error.login_hint = self.login.new_token_hint
                 raise
             token = self.token()
@@ -111,11 +111,13 @@ class Session:
 
     def token(self) -> str:
         """Return the token of the login; log in if there is none."""
-        return self.login.known or self.aside(self.login.token)
+        return self.login.current_token or self.run_cancellable(self.login.token)
 
-    def aside(self, call: Callable[[], _T]) -> _T:
+    def run_cancellable(self, call: Callable[[], _T]) -> _T:
         """Run a blocking call of the login so that it can be cancelled like a request."""
         return self.http.cancellation.run(call)
+
+    aside = run_cancellable  # released name
 
     def _with_token(self, call: Callable[..., Any], request: str) -> Any:
         try:
@@ -137,11 +139,11 @@ class Session:
             return call(token=token)
         except HttpError as error:
             if error.forbidden and self._is_dead(token, request):
-                self.login.take_as_alive()
+                self.login.record_lookup_forbidden()
             raise
 
     def _is_dead(self, token: str, request: str) -> bool:
-        return self.aside(lambda: self.login.is_dead(token, request))
+        return self.run_cancellable(lambda: self.login.is_dead(token, request))
 
 
 def data_of(answer: Any, key: str = "data") -> Json:
@@ -156,7 +158,7 @@ def data_of(answer: Any, key: str = "data") -> Json:
     return data
 
 
-def missing(error: HttpError, source: Source | Folder) -> VaultError | None:
+def missing_mount_error(error: HttpError, source: Source | Folder) -> VaultError | None:
     """Diagnose a 404 as a missing namespace or mount; None for a missing path or role."""
     if not error.not_found:
         return None
@@ -179,7 +181,7 @@ def missing(error: HttpError, source: Source | Folder) -> VaultError | None:
     return None
 
 
-def remedy(error: HttpError) -> str:
+def refusal_remedy(error: HttpError) -> str:
     """Return the hint for an engine's refusal; empty if none is known."""
     return next((hint for pattern, hint in _REMEDIES if re.search(pattern, error.text)), "")
 
@@ -195,7 +197,7 @@ _REMEDIES = (
 
 
 @contextmanager
-def updating(ignore: str = "") -> Iterator[None]:
+def translating_post_errors(ignore: str = "") -> Iterator[None]:
     """Raise the refusal of a POST as ``VaultRefused``, unless it matches the pattern ``ignore``."""
     try:
         yield
@@ -203,15 +205,15 @@ def updating(ignore: str = "") -> Iterator[None]:
         if ignore and re.search(ignore, error.text):
             return
         if error.forbidden:
-            message = f"the bridge's token may not use {error.place}"
-            hint = f'grant `update` on "{error.place}": `vault-bridge policy` has the line'
+            message = f"the bridge's token may not use {error.api_path}"
+            hint = f'grant `update` on "{error.api_path}": `vault-bridge policy` has the line'
             hint = error.with_login_hint(hint)
             raise VaultRefused(Reason.PERMISSION_DENIED, message, hint=hint) from None
-        message = f"Vault answered {error.text} at {error.place}"
-        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error)) from None
+        message = f"Vault answered {error.text} at {error.api_path}"
+        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=refusal_remedy(error)) from None
 
 
-def refusal(
+def error_for_response(
     error: HttpError,
     source: Source | Folder,
     api_path: str,
@@ -238,9 +240,13 @@ def refusal(
         )
     if error.not_found:
         not_found = f"there is nothing at {api_path} in Vault"
-        return missing(error, source) or absent or VaultRefused(Reason.PATH_MISSING, not_found)
+        return (
+            missing_mount_error(error, source)
+            or absent
+            or VaultRefused(Reason.PATH_MISSING, not_found)
+        )
     message = f"Vault answered {error.text} for {asked or source}"
-    return VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error))
+    return VaultRefused(Reason.VAULT_REFUSED, message, hint=refusal_remedy(error))
 
 
 _backoff = wait_random_exponential(multiplier=0.1, max=1.0)
@@ -262,4 +268,11 @@ def _retry_delay(state: RetryCallState) -> float:
 
 
 def _should_give_up(state: RetryCallState) -> bool:
-    return _retry_after(state) > SHORT or stop_after_attempt(READ_TRIES)(state)
+    return _retry_after(state) > MAX_RETRY_WAIT or stop_after_attempt(READ_TRIES)(state)
+
+
+# Former names, which are released.
+missing = missing_mount_error
+remedy = refusal_remedy
+updating = translating_post_errors
+refusal = error_for_response

@@ -9,12 +9,12 @@ from urllib.parse import quote
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.versions.source import RoleSet
 from bridge.runtime.clock import Clock
 from bridge.servers.vault.http import HttpError, Json
-from bridge.servers.vault.session import Session, data_of, missing, refusal
+from bridge.servers.vault.session import Session, data_of, error_for_response, missing_mount_error
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class Password:
     rotated: str
 
 
-class Statics:
+class StaticRoleClient:
     """Static roles of the database engine.
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, ``LoginRefused`` if it
@@ -53,7 +53,7 @@ class Statics:
         """Read when one role was rotated, and when Vault rotates it by itself."""
         data = self.definition(source, role, patient=patient)
         try:
-            scheduled = self._next_scheduled_rotation(source, role, data, patient=patient)
+            scheduled = self._next_scheduled_rotation(source, role, data, retry=patient)
             return StaticRole(
                 _last_rotation(data), float(data.get("rotation_period") or 0), scheduled
             )
@@ -62,10 +62,10 @@ class Statics:
 
     def definition(self, source: RoleSet, role: str, *, patient: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
-        return self._read(source, "static-roles", role, patient=patient)
+        return self._read(source, "static-roles", role, retry=patient)
 
     def _next_scheduled_rotation(
-        self, source: RoleSet, role: str, data: Json, *, patient: bool
+        self, source: RoleSet, role: str, data: Json, *, retry: bool
     ) -> float | None:
         """Return the time of a role's next scheduled rotation; None without a schedule.
 
@@ -75,19 +75,19 @@ class Statics:
         """
         if not data.get("rotation_schedule"):
             return None
-        if self._clock.follow():
+        if self._clock.resynchronize():
             self._deadlines.clear()
         cached, deadline = self._deadlines.get((source.mount, role), (None, 0.0))
         now = self._clock()
         if cached != data or now > deadline + (data.get("rotation_window") or inf):
-            deadline = now + float(self._read(source, "static-creds", role, patient=patient)["ttl"])
+            deadline = now + float(self._read(source, "static-creds", role, retry=retry)["ttl"])
             self._deadlines[source.mount, role] = data, deadline
         return deadline
 
-    def _read(self, source: RoleSet, endpoint: str, role: str, *, patient: bool = True) -> Json:
+    def _read(self, source: RoleSet, endpoint: str, role: str, *, retry: bool = True) -> Json:
         api_path = f"{source.mount}/{endpoint}/{role}"
         try:
-            return data_of(self._session.read(quote(api_path), patient=patient))
+            return data_of(self._session.read(quote(api_path), patient=retry))
         except HttpError as error:
             raise _refusal(error, source, role, api_path) from None
 
@@ -118,7 +118,7 @@ class Statics:
 def _last_rotation(data: Json) -> str:
     """Return when a role was rotated. Raises ``ValueError`` if the answer describes no role."""
     rotated = str(data.get("last_vault_rotation") or (NEVER_ROTATED if "username" in data else ""))
-    instant(rotated)
+    parse_nanoseconds(rotated)
     return rotated
 
 
@@ -132,5 +132,9 @@ def _refusal(
     message = f"there is no static role {role} in {source.mount}/"
     absent = VaultRefused(Reason.ROLE_MISSING, message)
     if _UNKNOWN_ROLE.search(error.text) and not error.forbidden:
-        return missing(error, source) or absent
-    return refusal(error, source, api_path, capability, absent=absent, asked=role)
+        return missing_mount_error(error, source) or absent
+    return error_for_response(error, source, api_path, capability, absent=absent, asked=role)
+
+
+# Former names, which are released.
+Statics = StaticRoleClient

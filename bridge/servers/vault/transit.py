@@ -8,7 +8,7 @@ from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import TransitKey
 from bridge.model.reasons import Reason
 from bridge.servers.vault.http import HttpError
-from bridge.servers.vault.session import Session, data_of, updating
+from bridge.servers.vault.session import Session, data_of, translating_post_errors
 
 _MALFORMED = r"invalid (base64 )?signature|supplied signature"
 """Vault's refusals of a signature that this key cannot have made."""
@@ -26,7 +26,7 @@ class Transit:
 
     def sign(self, key: TransitKey, text: str) -> str:
         """Return Vault's signature of a text, as in ``vault:v1:...``."""
-        with updating():
+        with translating_post_errors():
             answer = self._api.sign_data(key.key, _base64(text), mount_point=key.mount)
         signature = data_of(answer).get("signature")
         if not isinstance(signature, str):
@@ -35,7 +35,7 @@ class Transit:
 
     def is_valid(self, key: TransitKey, text: str, signature: str) -> bool:
         """Return whether a signature of a text was made with this key."""
-        with updating(ignore=_MALFORMED):
+        with translating_post_errors(ignore=_MALFORMED):
             try:
                 answer = self._api.verify_signed_data(
                     key.key, _base64(text), signature, mount_point=key.mount

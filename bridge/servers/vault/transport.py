@@ -17,7 +17,7 @@ from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.tls import (
     TlsAdapter,
     TlsProblem,
-    causes,
+    cause_chain,
     client_context,
     tls_hint,
     tls_problem,
@@ -53,7 +53,7 @@ def open_session(settings: VaultSettings) -> requests.Session:
 
 def connection_error(error: Exception, settings: VaultSettings, *, write: bool) -> VaultUnreachable:
     """Return the error for a request that got no answer."""
-    hung = any(isinstance(cause, TimeoutError) for cause in causes(error))
+    hung = any(isinstance(cause, TimeoutError) for cause in cause_chain(error))
     problem, hint = _diagnose(error, settings)
     if write and isinstance(error, requests.exceptions.ReadTimeout):
         hint = "it may still be carried out; for a slow database, raise `vault.write_timeout`"
@@ -76,13 +76,13 @@ def _diagnose(error: Exception, settings: VaultSettings) -> tuple[str, str]:
             reason = f"its certificate is not trusted: {reason}"
             hint = hint if settings.ca_file else "name the file of its CA as `vault.ca_file`"
         return reason, hint
-    for cause in causes(error):
+    for cause in cause_chain(error):
         for error_type, problem, hint in _DIAGNOSES:
             if isinstance(cause, error_type):
                 return problem, hint
     if tunnel := re.search(r"Tunnel connection failed: \d+", str(error)):
         return tunnel[0], ""
-    *_, root_cause = causes(error)
+    *_, root_cause = cause_chain(error)
     problem = getattr(root_cause, "strerror", None) or type(root_cause).__name__
     if isinstance(root_cause, ConnectionError) and settings.address.startswith("https:"):
         return problem, tls_hint("", "vault")  # under TLS 1.3 a reset may overtake the alert

@@ -6,30 +6,30 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from bridge.decide.credentials.renew import RENEW_AT
+from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
 from bridge.errors import Exit, VaultError
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.stored.user_place import UserPlace
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.stored.user_location import UserLocation
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import (
-    OUTAGE,
-    TERMINATE,
-    check_whole_login,
+    MIN_OUTAGE_TOLERANCE,
+    TERMINATE_CONNECTIONS_SQL,
+    check_username_and_password,
     closes_connections,
-    span,
+    rounded_up_duration,
     sql_of,
 )
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.database.statements import check_definers, check_user_place
-from bridge.sources.kind import keys_of
+from bridge.sources.database.statements import check_definers, check_user_location
+from bridge.sources.kind import config_keys_of
 from bridge.sources.lease_limits import custody_limits, engine_limit, tune_rule
 from bridge.sources.leasing import LeasingKind
-from bridge.sources.validation import Mistakes, of_credential
+from bridge.sources.validation import ValidationErrors, credential_key_errors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -57,9 +57,9 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield errors in the content keys, and for a login that cannot create custody tokens."""
-        yield from of_credential(name, secret)
+        yield from credential_key_errors(name, secret)
         yield from super().mistakes(name, secret, document)
 
     def look(self, vault: Vault, source: DatabaseRole, *, patient: bool) -> Document:
@@ -79,7 +79,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         del now
         if not isinstance(seen, RoleDocument):
             return
-        yield from check_whole_login(source, desired)
+        yield from check_username_and_password(source, desired)
         try:
             definition = vault.leases.roles.definition(source)
             limits = [engine_limit(vault, source), *custody_limits(vault)]
@@ -87,7 +87,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
 
-        where = keys_of(source, desired) or str(source)
+        where = config_keys_of(source, desired) or str(source)
         role = seen
         cap = ""
         # Of equal limits the message names the last one here, which is the mount's.
@@ -95,17 +95,20 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
             if not limit.seconds:
                 message = f"leases may be shorter, since the bridge may not read {limit.setting}"
                 if limit is limits[0]:
-                    yield Finding(Level.WARNING, where, message + to_grant(tune_rule(source)))
+                    yield Finding(
+                        Level.WARNING, where, message + missing_rules_suffix(tune_rule(source))
+                    )
                 else:  # the policies of earlier releases lack the rule for tokens
                     yield Finding(Level.NOTE, where, f"{message}: write the policy again")
             elif limit.seconds <= role.max_ttl:
                 role = RoleDocument(min(role.default_ttl, limit.seconds), limit.seconds)
                 cap = (
-                    f"; {limit.setting} limits leases to {span(limit.seconds)}, whatever the role"
+                    f"; {limit.setting} limits leases to {rounded_up_duration(limit.seconds)}, "
+                    "whatever the role"
                     " says"
                 )
         yield from check_role(source, role, desired, cap)
-        yield from check_user_place(source, UserPlace.read(seen.user_place), where)
+        yield from check_user_location(source, UserLocation.read(seen.user_place), where)
         yield from check_revocation(source, definition, where)
 
 
@@ -146,7 +149,10 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
             " `KILL USER '{{name}}'` (MariaDB), or a procedure that runs `KILL` for them (MySQL)"
         )
     elif _POSTGRESQL.search(creation):
-        remedy = f"let the role's `revocation_statements` run `{TERMINATE}` and then drop the user"
+        remedy = (
+            "let the role's `revocation_statements` run "
+            f"`{TERMINATE_CONNECTIONS_SQL}` and then drop the user"
+        )
     else:
         message = f"not checked: whether revoking a lease of {source} closes its open connections"
         yield Finding(Level.NOTE, where, message)
@@ -178,7 +184,7 @@ def check_role(
         if error := _ttl_error(source, role, secret, timeout):
             yield Finding(Level.ERROR, where, error + cap, Exit.HELD)
             continue
-        lease, most = span(role.default_ttl), span(role.max_ttl)
+        lease, most = rounded_up_duration(role.default_ttl), rounded_up_duration(role.max_ttl)
         message = f"{source} gives leases of {lease}, renewable up to {most}"
         if _has_pipeline_lease(secret, source):
             message += ": the pipeline must write a new version before that"
@@ -196,20 +202,24 @@ def _ttl_error(
 ) -> str | None:
     """Return the message that a role's TTLs are too short for a secret; None if they suffice."""
     # A lease is renewed when two thirds of it are left, so an outage may begin with only that much.
-    min_ttl = (timeout + OUTAGE) / RENEW_AT
+    min_ttl = (timeout + MIN_OUTAGE_TOLERANCE) / RENEW_AT_TTL_SHARE
     if role.default_ttl < min_ttl:
         return (
-            f"leases of {source} live {span(role.default_ttl)}, and two thirds must outlast"
-            f" a roll (rollout.timeout, {span(timeout)}) and an outage ({span(OUTAGE)}): set"
-            f" the role's `default_ttl` to {span(min_ttl)} or more"
+            f"leases of {source} live {rounded_up_duration(role.default_ttl)}, "
+            "and two thirds must outlast"
+            f" a roll (rollout.timeout, {rounded_up_duration(timeout)}) and an outage "
+            f"({rounded_up_duration(MIN_OUTAGE_TOLERANCE)}): set"
+            f" the role's `default_ttl` to {rounded_up_duration(min_ttl)} or more"
         )
     if _has_pipeline_lease(secret, source):
         return None  # the bridge does not know when a pipeline replaces its credential
     remaining = secret.lease.rotate_before * role.max_ttl
     if remaining < 2 * timeout:
         return (
-            f"a new credential is issued when {span(remaining)} of {span(role.max_ttl)} are left"
-            f" (lease.rotate_before), which is less than two rolls ({span(2 * timeout)}): set"
+            f"a new credential is issued when {rounded_up_duration(remaining)} of "
+            f"{rounded_up_duration(role.max_ttl)} are left"
+            " (lease.rotate_before), which is less than two rolls "
+            f"({rounded_up_duration(2 * timeout)}): set"
             " the role's `max_ttl` higher, or `rotate_before`"
         )
     return None

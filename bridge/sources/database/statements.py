@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.user_place import UserPlace
+from bridge.model.stored.user_location import UserLocation
 from bridge.model.versions.source import Source
 
 _GRANT = re.compile(r"\bGRANT\s+([^;]*?)\s+(ON|TO)\b", re.IGNORECASE)
@@ -16,13 +16,16 @@ _DEFINES = re.compile(
 _DROPS = re.compile(r"\bDROP\s+USER\b", re.IGNORECASE)
 
 
-def check_user_place(source: Source, place: UserPlace | None, where: str) -> Iterator[Finding]:
+def check_user_location(
+    source: Source, location: UserLocation | None, where: str
+) -> Iterator[Finding]:
     """Report a role of MongoDB whose revocation looks for its users in the wrong database."""
-    if place and place.misses_its_users:
+    if location and location.drops_in_wrong_database:
         message = (
-            f"{source} creates its users in the database {place.created_in}, but drops them in"
-            f" {place.dropped_in}, so every former user can still log in: set the role's"
-            f" `revocation_statements` to {place.fitting_revocation}, and drop the users of earlier"
+            f"{source} creates its users in the database {location.created_in}, but drops them in"
+            f" {location.dropped_in}, so every former user can still log in: set the role's"
+            f" `revocation_statements` to {location.correct_revocation_statement}, "
+            "and drop the users of earlier"
             " leases by hand"
         )
         yield Finding(Level.WARNING, where, message)

@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from bridge.errors import NOT_UNDERSTOOD, Exit, VaultError, VaultRefused
+from bridge.errors import PARSE_ERRORS, Exit, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Role, VaultFolder, VaultPath
 from bridge.model.configuration.desired import Desired, KvLease, Tree
 from bridge.model.reasons import Reason
-from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.vault.folder import Apart, Folder, Unit
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.kind import Kind, Together, keys_of
+from bridge.sources.kind import BatchResult, Kind, config_keys_of
 from bridge.sources.kv.expiry import scheduled_deletion
 from bridge.sources.kv.metadata import read_document as read_document  # noqa: PLC0414 - released
 from bridge.sources.kv.source import KvPath, KvPrefix
-from bridge.sources.validation import Mistakes, mapping, of_template
+from bridge.sources.validation import ValidationErrors, as_mapping, template_key_errors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -77,12 +77,12 @@ class Kv(Kind[KvPath, KvSection]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield errors in ``field``, ``decode``, ``template`` and the pipeline's ``lease``."""
         content_format, kv = secret.get("format", "raw"), secret["kv"]
-        field = mapping(kv).get("field")
+        field = as_mapping(kv).get("field")
         if "template" in secret:
-            yield from of_template(name, secret)
+            yield from template_key_errors(name, secret)
             if field is not None:
                 yield ("secrets", name, "kv", "field"), "`template` has all fields: leave this out"
         elif content_format in ("json", "dotenv"):
@@ -100,7 +100,7 @@ class Kv(Kind[KvPath, KvSection]):
         elif content_format == "raw" and field is None and isinstance(kv, dict):
             message = "the format `raw` needs `field`; `format: json` takes all fields"
             yield ("secrets", name, "kv", "field"), message
-        if "lease" in mapping(kv) and "custody" not in mapping(document.get("vault")):
+        if "lease" in as_mapping(kv) and "custody" not in as_mapping(document.get("vault")):
             message = (
                 "the bridge recognises the tokens of these leases by their token role: set"
                 " `vault.custody.token_role`"
@@ -115,11 +115,11 @@ class Kv(Kind[KvPath, KvSection]):
         """Return the folder of the path; OpenBao can list the metadata of the whole folder."""
         return Folder(source.namespace, source.mount, source.path.rpartition("/")[0])
 
-    def look_together(self, vault: Vault, unit: Unit, *, patient: bool) -> Together:
+    def look_together(self, vault: Vault, unit: ReadUnit, *, patient: bool) -> BatchResult:
         """Return the versions of several paths of one folder."""
         names = {source.place.rpartition("/")[2]: source for source in unit}
         documents = vault.folders.documents(unit, tuple(names), read_document, patient=patient)
-        if isinstance(documents, Apart):
+        if isinstance(documents, UnbatchedReason):
             return documents
         return {names[name]: document for name, document in documents.items()}
 
@@ -180,7 +180,7 @@ class Kv(Kind[KvPath, KvSection]):
         self, vault: Vault, source: KvPath, seen: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report the version that would be mirrored, and whether it may be read."""
-        where = keys_of(source, desired)
+        where = config_keys_of(source, desired)
         _, current = source.current(seen, now)
         if current is None or not where:
             return
@@ -205,14 +205,14 @@ def check_read(vault: Vault, source: Source, rule: Rule, where: str) -> Iterator
     try:
         capabilities = vault.capabilities([rule.path])[rule.path]
     except VaultRefused as error:
-        yield Finding(Level.WARNING, where, str(error) + to_grant(CAPABILITIES))
+        yield Finding(Level.WARNING, where, str(error) + missing_rules_suffix(CAPABILITIES))
         return
     except VaultError as error:
         yield Finding(Level.ERROR, where, str(error), Exit.UNREACHABLE)
         return
     if not rule.is_granted_by(capabilities):
         message = f"the bridge's token sees the versions of {source} and may not read them"
-        yield Finding(Level.ERROR, where, message + to_grant(rule), Exit.HELD)
+        yield Finding(Level.ERROR, where, message + missing_rules_suffix(rule), Exit.HELD)
 
 
 class KvTreeSection(Model):
@@ -239,7 +239,7 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
 
     def look(self, vault: Vault, source: KvPrefix, *, patient: bool) -> Document:
         """Return the names of the existing paths."""
-        return vault.lists.below(source, patient=patient)
+        return vault.lists.list_paths(source, patient=patient)
 
     def rules(self, source: KvPrefix) -> tuple[Rule, ...]:
         """Return the rules to list the folder, and to watch and read the paths in it."""
@@ -265,7 +265,7 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
             return
         for number, tree in enumerate(desired.trees):
             if tree.place == source:
-                paths = [path for path in seen.paths if tree.has(path)]
+                paths = [path for path in seen.paths if tree.includes(path)]
                 yield from _check_tree(vault, tree, f"trees.{number}", paths, seen)
                 if paths:
                     yield from _check_deletion(
@@ -277,7 +277,7 @@ def _check_deletion(vault: Vault, sample: Source, where: str, now: float) -> Ite
     """Report ``delete_version_after`` for a tree. One path shows the setting of its mount."""
     try:
         document = read_document(vault.kv.metadata(sample))
-    except (VaultError, *NOT_UNDERSTOOD):
+    except (VaultError, *PARSE_ERRORS):
         return  # other checks report an outage and missing rights
     if warning := scheduled_deletion(sample, document, now):
         yield Finding(Level.WARNING, where, f"{warning}. Check the tree's other paths too")

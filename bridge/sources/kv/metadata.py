@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from sys import intern
 from typing import Any
 
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.model.versions.labels import PREFIX
 
@@ -25,14 +25,16 @@ def read_document(raw: Mapping[str, Any]) -> KvDocument:
     versions = {
         int(number): KvVersion(
             intern(version["created_time"]),  # labels and other paths repeat this string
-            instant(version["deletion_time"]) / _NANO if version.get("deletion_time") else None,
+            parse_nanoseconds(version["deletion_time"]) / _NANO
+            if version.get("deletion_time")
+            else None,
             bool(version.get("destroyed")),
             _created_by(version) + (declared if str(number) == current else ()),
         )
         for number, version in (raw.get("versions") or {}).items()
     }
     for created in (raw["created_time"], *(version.created for version in versions.values())):
-        instant(created)
+        parse_nanoseconds(created)
     return KvDocument(intern(raw["created_time"]), int(current), versions, _annotations(custom))
 
 

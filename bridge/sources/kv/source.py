@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import Deletion, Document, KvDocument, KvVersion, Unreadable
 from bridge.model.versions.source import Identity, Prefix, Source, StoredLease, StoredVersion
 from bridge.sources.database.source import DatabaseRole
@@ -94,7 +94,7 @@ class KvPath(Source):
         None means no evidence. That includes a version lost to ``max_versions`` or to a restore,
         which nobody chose to delete.
         """
-        if version.by_hand:
+        if version.is_hand_made:
             return None
         if isinstance(document, Unreadable) and document.reason in _PATH_GONE:
             return Deletion.DELETED
@@ -102,7 +102,9 @@ class KvPath(Source):
             return None
         metadata = _version_metadata(document, version)
         if metadata is None:
-            written_anew = instant(document.path_created) > instant(version.path_created)
+            written_anew = parse_nanoseconds(document.path_created) > parse_nanoseconds(
+                version.path_created
+            )
             return Deletion.DELETED if written_anew else None
         if metadata.destroyed:
             return Deletion.DESTROYED
@@ -114,7 +116,7 @@ class KvPath(Source):
         self, mirrors: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Infer the path's metadata from the mirrored versions and the refused one."""
-        identities = [m.identity for m in mirrors if not (m.outlived or m.identity.by_hand)]
+        identities = [m.identity for m in mirrors if not (m.outlived or m.identity.is_hand_made)]
         if refused and refused.source == self:
             identities.append(refused)
         if not identities:

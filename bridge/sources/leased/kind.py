@@ -7,29 +7,34 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
-from bridge.decide.credentials.split import split_credentials
-from bridge.errors import Exit, LeaseLeft, VaultError, VaultRefused
+from bridge.decide.credentials.split import split_credential_holds
+from bridge.errors import Exit, LeaseNotRevoked, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Duration, VaultPath
 from bridge.model.configuration.desired import Desired
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.user_place import UserPlace
+from bridge.model.stored.user_location import UserLocation
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
-from bridge.sources.checks import check_whole_login, span
+from bridge.sources.checks import check_username_and_password, rounded_up_duration
 from bridge.sources.database.kind import check_role
-from bridge.sources.database.statements import check_user_place
-from bridge.sources.kind import NewCredential, keys_of
+from bridge.sources.database.statements import check_user_location
+from bridge.sources.kind import NewCredential, config_keys_of
 from bridge.sources.lease_limits import tune_rule
 from bridge.sources.leased.source import LeasedPath, digest_of
 from bridge.sources.leasing import LeasingKind
-from bridge.sources.validation import Mistakes, mapping, of_credential, of_precheck
+from bridge.sources.validation import (
+    ValidationErrors,
+    as_mapping,
+    credential_key_errors,
+    precheck_key_errors,
+)
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
-    from bridge.servers.vault.leases import Issued
+    from bridge.servers.vault.leases import IssuedCredential
 
 _SYSTEM_MOUNTS = ("auth", "cubbyhole", "identity", "sys")
 _UNKNOWN_TTLS = RoleDocument(0.0, 0.0)
@@ -83,22 +88,22 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield errors in the content keys and the login, and for parameters unfit for a GET."""
-        yield from of_credential(name, secret, fields=())
-        yield from of_precheck(name, secret)
+        yield from credential_key_errors(name, secret, fields=())
+        yield from precheck_key_errors(name, secret)
         yield from super().mistakes(name, secret, document)
-        section = mapping(secret.get(self.key))
+        section = as_mapping(secret.get(self.key))
         if _upper(section.get("method", "GET")) == "GET":
             message = "`GET` takes only texts, numbers and booleans: set `method: POST`"
-            for key, value in mapping(section.get("data")).items():
+            for key, value in as_mapping(section.get("data")).items():
                 if not isinstance(value, str | int | float):
                     yield ("secrets", name, self.key, "data", key), message
 
     def look(self, vault: Vault, source: LeasedPath, *, patient: bool) -> Document:
         """Return the role's lease durations, if the engine has roles and keeps them there."""
         roles = vault.leases.roles
-        roles.require_own_namespace(source, patient=patient)
+        roles.require_own_namespace(source, retry=patient)
         for api_path in source.role_paths:
             role = roles.find(source, api_path, patient=patient)
             if role is None:
@@ -107,20 +112,24 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
                 isinstance(role.get(key), int | float) for key in ("default_ttl", "max_ttl")
             )
             return (
-                roles.capped(source, api_path, role, patient=patient) if has_ttls else _UNKNOWN_TTLS
+                roles.capped_ttls(source, api_path, role, patient=patient)
+                if has_ttls
+                else _UNKNOWN_TTLS
             )
-        roles.methods(source, patient=patient)  # raises if nothing serves the path
+        roles.issuing_http_methods(source, patient=patient)  # raises if nothing serves the path
         return _UNKNOWN_TTLS
 
-    def accept(self, vault: Vault, source: Source, issued: Issued) -> NewCredential:
+    def accept(self, vault: Vault, source: Source, issued: IssuedCredential) -> NewCredential:
         """Refuse a lease that would be replaced before it is ready."""
         credential = super().accept(vault, source, issued)
         if not issued.renewable and issued.ttl <= 2 * source.delay:
-            message = f"leases of {source} last {span(issued.ttl)} and cannot be renewed"
+            message = (
+                f"leases of {source} last {rounded_up_duration(issued.ttl)} and cannot be renewed"
+            )
             hint = "give them more than twice `ready_after`"
             refusal = VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
             if credential.let_go() is False:
-                raise LeaseLeft(refusal, issued.fields.get("username"))
+                raise LeaseNotRevoked(refusal, issued.fields.get("username"))
             raise refusal
         return credential
 
@@ -135,10 +144,12 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
     ) -> Iterator[Finding]:
         """Report a wrong HTTP method and short leases, and note what cannot be checked yet."""
         del now
-        where = keys_of(source, desired)
-        yield from list(check_whole_login(source, desired)) or _check_split(source, desired)
+        where = config_keys_of(source, desired)
+        yield from list(check_username_and_password(source, desired)) or _check_split(
+            source, desired
+        )
         try:
-            methods = vault.leases.roles.methods(source)
+            methods = vault.leases.roles.issuing_http_methods(source)
         except VaultRefused as error:
             yield Finding(Level.ERROR, where, f"{error.reason}: {error}", Exit.HELD)
             return
@@ -152,7 +163,7 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         unknown = "whether it accepts the request and has the fields that are used"
         if isinstance(seen, RoleDocument) and seen != _UNKNOWN_TTLS:
             yield from check_role(source, seen, desired)
-            yield from check_user_place(source, UserPlace.read(seen.user_place), where)
+            yield from check_user_location(source, UserLocation.read(seen.user_place), where)
         else:
             unknown += ", and how long its leases last"
         message = f"Vault serves {source}; only the first credential shows {unknown}"
@@ -161,6 +172,6 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
 
 def _check_split(source: LeasedPath, desired: Desired) -> Iterator[Finding]:
     names = {secret.name for secret in desired.secrets if secret.source == source}
-    for hold in split_credentials(desired):
+    for hold in split_credential_holds(desired):
         if hold.secret in names:
             yield Finding(Level.ERROR, f"secrets.{hold.secret}", hold.message, Exit.HELD)

@@ -46,19 +46,19 @@ def serial(certificate: Certificate) -> str:
     return number.to_bytes((number.bit_length() + 7) // 8 or 1).hex(":")
 
 
-def name(certificate: Certificate) -> str:
+def subject_name(certificate: Certificate) -> str:
     """Return the subject, for messages."""
     with suppress(ValueError):  # names are parsed late, and more strictly than by Vault
         return certificate.subject.rfc4514_string()
     return serial(certificate)
 
 
-def starts(certificate: Certificate) -> float:
+def not_before(certificate: Certificate) -> float:
     """Return a certificate's ``notBefore``, in seconds since the epoch."""
     return certificate.not_valid_before_utc.timestamp()
 
 
-def ends(certificate: Certificate) -> float:
+def not_after(certificate: Certificate) -> float:
     """Return a certificate's ``notAfter``, in seconds since the epoch."""
     return certificate.not_valid_after_utc.timestamp()
 
@@ -76,7 +76,7 @@ def longest_lived_path(
     rest = [other for other in others if other != certificate]
     parents = (other for other in rest if other.subject == certificate.issuer)
     paths = [longest_lived_path(parent, rest) for parent in parents]
-    best = max(paths, key=lambda path: min(map(ends, path)), default=())
+    best = max(paths, key=lambda path: min(map(not_after, path)), default=())
     return (certificate, *best)
 
 
@@ -133,3 +133,9 @@ def _is_within(text: str, tree: x509.GeneralName) -> bool:
     if not domain or domain.startswith("."):
         return host.endswith(domain)
     return host == domain or host.endswith(f".{domain}")
+
+
+# Former names, which are released.
+name = subject_name
+starts = not_before
+ends = not_after

@@ -15,12 +15,12 @@ from bridge.errors import ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Content, Desired
 from bridge.model.content.payload import render_files
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
-from bridge.sources.checks import OUTAGE, span
+from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, rounded_up_duration
 from bridge.sources.pki import keystore, names, requests
-from bridge.sources.pki.source import BACKDATED, FIELDS, PkiRole
+from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PkiRole
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -41,15 +41,17 @@ def check_older_policy(
         return
     if requests.allows_parameters(vault, source):
         message = "the bridge's policy does not let it see whether the issuer is revoked"
-        yield Finding(Level.WARNING, where, f"{message}: {requests.WRITE_THE_POLICY}")
+        yield Finding(Level.WARNING, where, f"{message}: {requests.REWRITE_POLICY_HINT}")
     else:
-        message = f"{requests.not_granted(source)}: {requests.WRITE_THE_POLICY}"
+        message = f"{requests.not_granted_message(source)}: {requests.REWRITE_POLICY_HINT}"
         yield Finding(Level.ERROR, where, message, Exit.HELD)
 
 
-def check_abilities(source: PkiRole, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
+def check_role_supports_request(
+    source: PkiRole, role: Mapping[str, Any], where: str
+) -> Iterator[Finding]:
     """Report configured names and options that the role does not support."""
-    messages = list(dict.fromkeys(names.refusals(source, role)))
+    messages = list(dict.fromkeys(names.refused_names(source, role)))
     if source.revoke and role.get("no_store"):
         message = f"Vault cannot revoke what {source} does not store: set `no_store=false` on it"
         messages.append(message)
@@ -66,11 +68,14 @@ def check_validity(
 ) -> Iterator[Finding]:
     """Report settings and clock skew that make a new certificate invalid, or Vault refuse it."""
     messages = []
-    if vault_ahead > (role.get("not_before_duration") or BACKDATED) or -vault_ahead >= lifetime:
-        messages.append(f"no new certificate is valid now, since {clock_difference(vault_ahead)}")
-    if moment(role.get("not_before") or "") > now:
+    if (
+        vault_ahead > (role.get("not_before_duration") or DEFAULT_BACKDATE_SECONDS)
+        or -vault_ahead >= lifetime
+    ):
+        messages.append(f"no new certificate is valid now, since {clock_skew_message(vault_ahead)}")
+    if parse_seconds(role.get("not_before") or "") > now:
         messages.append(f'no certificate is valid before {role["not_before"]}: set `not_before=""`')
-    if 0 < moment(role.get("not_after_bound") or "") < now + lifetime:
+    if 0 < parse_seconds(role.get("not_after_bound") or "") < now + lifetime:
         messages.append(
             f"the role allows no certificate beyond {role['not_after_bound']}: raise its"
             " `not_after_bound`, or lower `ttl`"
@@ -78,10 +83,13 @@ def check_validity(
     yield from (Finding(Level.ERROR, where, message, Exit.HELD) for message in messages)
 
 
-def clock_difference(vault_ahead: float) -> str:
+def clock_skew_message(vault_ahead: float) -> str:
     """Return how the clocks differ, with the remedy."""
     direction = "ahead of" if vault_ahead > 0 else "behind"
-    return f"Vault's clock is {span(abs(vault_ahead))} {direction} the bridge's: set the wrong one"
+    return (
+        f"Vault's clock is {rounded_up_duration(abs(vault_ahead))} {direction} the bridge's: "
+        "set the wrong one"
+    )
 
 
 def check_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
@@ -113,7 +121,7 @@ def _rendered(content: Content, changed: str) -> list[bytes]:
     return [file.reveal() for file in render_files(fields, content).values()]
 
 
-def life_of(source: PkiRole, limits: RoleDocument) -> float:
+def certificate_lifetime(source: PkiRole, limits: RoleDocument) -> float:
     """Return a certificate's lifetime in seconds, unless its issuer expires earlier."""
     return min(source.ttl or limits.default_ttl, limits.max_ttl)
 
@@ -128,36 +136,49 @@ def check_lifetime(
     is_known: bool = True,
 ) -> Iterator[Finding]:
     """Report whether the time from a renewal to the expiry outlasts two rolls and an outage."""
-    lifetime = life_of(source, limits)
-    needed = 2 * desired.rollout.timeout + OUTAGE
+    lifetime = certificate_lifetime(source, limits)
+    needed = 2 * desired.rollout.timeout + MIN_OUTAGE_TOLERANCE
     for secret in (secret for secret in desired.secrets if secret.source == source):
         where, remaining = f"secrets.{secret.name}", secret.lease.rotate_before * lifetime
         if source.ttl > lifetime:
-            message = f"the role or its mount cuts `ttl` to {span(lifetime)}: raise its `max_ttl`"
+            message = (
+                f"the role or its mount cuts `ttl` to {rounded_up_duration(lifetime)}: "
+                "raise its `max_ttl`"
+            )
             yield Finding(Level.WARNING, where, message)
         if problem := source.why_no_certificate(issuer, now):
             yield Finding(Level.ERROR, where, problem, Exit.HELD)
         elif not is_known and remaining >= needed:
             message = (
                 f"how long certificates of {source} last is not known, since the bridge may not"
-                f" read the server's TTLs: {requests.WRITE_THE_POLICY}"
+                f" read the server's TTLs: {requests.REWRITE_POLICY_HINT}"
             )
             yield Finding(Level.NOTE, where, message)
         elif remaining < needed:
             message = (
-                f"a certificate is renewed when {span(remaining)} of {span(lifetime)} are left,"
-                f" and two rolls and an outage take {span(needed)}:"
+                f"a certificate is renewed when {rounded_up_duration(remaining)} of "
+                f"{rounded_up_duration(lifetime)} are left,"
+                f" and two rolls and an outage take {rounded_up_duration(needed)}:"
                 " raise `ttl`, or `lease.rotate_before`"
             )
             yield Finding(Level.ERROR, where, message, Exit.HELD)
         elif issuer.expires < now + lifetime:
             message = (
                 f"the issuer {issuer.name} expires at {timestamp(issuer.expires)}, before a"
-                f" certificate of {span(lifetime)} would: {source.another_issuer}, or lower `ttl`"
+                f" certificate of {rounded_up_duration(lifetime)} would: "
+                f"{source.replace_issuer_remedy}, or lower `ttl`"
             )
             if issuer.truncates and issuer.expires > now + needed:
                 yield Finding(Level.WARNING, where, message)  # Vault issues a shorter one
             else:
                 yield Finding(Level.ERROR, where, message, Exit.HELD)
         else:
-            yield Finding(Level.OK, where, f"certificates of {source} last {span(lifetime)}")
+            yield Finding(
+                Level.OK, where, f"certificates of {source} last {rounded_up_duration(lifetime)}"
+            )
+
+
+# Former names, which are released.
+check_abilities = check_role_supports_request
+clock_difference = clock_skew_message
+life_of = certificate_lifetime

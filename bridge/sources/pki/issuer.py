@@ -18,44 +18,46 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.documents import IssuerDocument
 from bridge.sources.pki import chain
 from bridge.sources.pki.names import host_names
-from bridge.sources.pki.source import BACKDATED, PkiRole
+from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, PkiRole
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-class _Seen(NamedTuple):
+class _KnownIssuer(NamedTuple):
     """An issuer as it was last read: its id in Vault, and the path from it up to a root."""
 
     reference: str
     path: tuple[chain.Certificate, ...]
 
 
-_SEEN: dict[tuple[str, str, str], _Seen] = {}
+_KNOWN_ISSUERS: dict[tuple[str, str, str], _KnownIssuer] = {}
 """The issuers that this process has read, by namespace, mount and fingerprint.
 
 It saves a search of the mount, and keeps the chain of an issuer that is deleted from it.
 """
 
 
-def look(vault: Vault, source: PkiRole, reference: str, *, patient: bool) -> IssuerDocument:
+def read_issuer_with_chain(
+    vault: Vault, source: PkiRole, reference: str, *, patient: bool
+) -> IssuerDocument:
     """Read an issuer with its chain. Raises as ``Vault`` does."""
-    entry = _read_entry(vault, source, reference, patient=patient)
-    path = _note_path(entry, source, reference)
-    signer, first_to_expire = path[0], min(path, key=chain.ends)
+    entry = _read_entry(vault, source, reference, retry=patient)
+    path = _cache_chain(entry, source, reference)
+    signer, first_to_expire = path[0], min(path, key=chain.not_after)
     revoked = (
-        signer if entry.get("revoked") else _revoked_issuer(vault, source, path, patient=patient)
+        signer if entry.get("revoked") else _revoked_issuer(vault, source, path, retry=patient)
     )
     certificates = [chain.read(pem) for pem in entry.get("ca_chain") or ()] or [signer]
     return IssuerDocument(
         chain.fingerprint(signer),
-        chain.ends(first_to_expire),
-        name=chain.name(first_to_expire),
-        revoked=chain.name(revoked) if revoked else "",
+        chain.not_after(first_to_expire),
+        name=chain.subject_name(first_to_expire),
+        revoked=chain.subject_name(revoked) if revoked else "",
         unfit=_unfit_reason(entry, source, path),
         truncates=first_to_expire == signer and entry.get("leaf_not_after_behavior") == "truncate",
         chain=chain.digest(certificates),
-        chain_signed=max(map(chain.starts, certificates)) + BACKDATED,
+        chain_signed=max(map(chain.not_before, certificates)) + DEFAULT_BACKDATE_SECONDS,
     )
 
 
@@ -68,58 +70,56 @@ def revoked_in_chain(vault: Vault, source: PkiRole, fingerprint: str) -> str | N
         fingerprint: Names the issuer, which need not be the role's any more.
     """
     key = source.namespace, source.mount, fingerprint
-    if key not in _SEEN:
+    if key not in _KNOWN_ISSUERS:
         _read_all_issuers(vault, source)
-    seen = _SEEN.get(key)
-    if seen is None:
+    issuer = _KNOWN_ISSUERS.get(key)
+    if issuer is None:
         return None
     with suppress(VaultRefused):
-        document = look(vault, source, seen.reference, patient=True)
+        document = read_issuer_with_chain(vault, source, issuer.reference, patient=True)
         if document.issuer == fingerprint:
             return document.revoked or None
     # It was deleted, or imported again under another id. Its parent still knows of a revocation.
-    revoked = _revoked_issuer(vault, source, seen.path, patient=True)
-    return chain.name(revoked) if revoked else None
+    revoked = _revoked_issuer(vault, source, issuer.path, retry=True)
+    return chain.subject_name(revoked) if revoked else None
 
 
 def _read_all_issuers(vault: Vault, source: PkiRole) -> None:
-    """Fill ``_SEEN`` with the issuers of a mount, whose list needs no policy rule."""
+    """Fill ``_KNOWN_ISSUERS`` with the issuers of a mount, whose list needs no policy rule."""
     references: Sequence[str] = ()
     with suppress(VaultRefused):  # the mount is gone, or has no issuer
         references = vault.list_keys(source, f"{source.mount}/issuers")
     for reference in references:
         with suppress(VaultRefused):
-            _note_path(_read_entry(vault, source, reference, patient=True), source, reference)
+            _cache_chain(_read_entry(vault, source, reference, retry=True), source, reference)
 
 
-def _note_path(
+def _cache_chain(
     entry: Mapping[str, Any], source: PkiRole, reference: str
 ) -> tuple[chain.Certificate, ...]:
-    """Return the path from an issuer up to a root, and keep it in ``_SEEN``."""
+    """Return the path from an issuer up to a root, and keep it in ``_KNOWN_ISSUERS``."""
     signer = chain.read(entry["certificate"])
     path = chain.longest_lived_path(
         signer, [chain.read(pem) for pem in entry.get("ca_chain") or ()]
     )
     key = source.namespace, source.mount, chain.fingerprint(signer)
-    _SEEN[key] = _Seen(entry.get("issuer_id") or reference, path)
+    _KNOWN_ISSUERS[key] = _KnownIssuer(entry.get("issuer_id") or reference, path)
     return path
 
 
-def _read_entry(
-    vault: Vault, source: PkiRole, reference: str, *, patient: bool
-) -> Mapping[str, Any]:
+def _read_entry(vault: Vault, source: PkiRole, reference: str, *, retry: bool) -> Mapping[str, Any]:
     api_path = f"{source.mount}/issuer/{reference}"
     try:
-        return vault.read(source, api_path, patient=patient)
+        return vault.read(source, api_path, patient=retry)
     except VaultRefused as error:
         if error.reason != Reason.PERMISSION_DENIED:
             raise
     # The policies of earlier releases lack the rule. This path needs none, and has only the chain.
-    return vault.read(source, f"{api_path}/json", patient=patient)
+    return vault.read(source, f"{api_path}/json", patient=retry)
 
 
 def _revoked_issuer(
-    vault: Vault, source: PkiRole, path: Sequence[chain.Certificate], *, patient: bool
+    vault: Vault, source: PkiRole, path: Sequence[chain.Certificate], *, retry: bool
 ) -> chain.Certificate | None:
     """Return an issuer that its parent has revoked, which may be in another mount of this Vault."""
     mounts = (m.removeprefix(f"{source.namespace}/") for m in chain.revocation_mounts(path))
@@ -127,7 +127,7 @@ def _revoked_issuer(
         for issuer in path:
             with suppress(VaultRefused, NotVault):  # no such certificate there, or no such mount
                 api_path = f"{mount}/cert/{chain.serial(issuer)}"
-                stored = vault.read(source, api_path, patient=patient)
+                stored = vault.read(source, api_path, patient=retry)
                 if stored.get("revocation_time") and chain.read(stored["certificate"]) == issuer:
                     return issuer
     return None
@@ -136,12 +136,16 @@ def _revoked_issuer(
 def _unfit_reason(
     entry: Mapping[str, Any], source: PkiRole, path: Sequence[chain.Certificate]
 ) -> str:
-    signer = chain.name(path[0])
+    signer = chain.subject_name(path[0])
     if entry.get("key_id") == "":
         return f"Vault has no key of the issuer {signer}"
     if "usage" in entry and "issuing-certificates" not in entry["usage"]:
         return f"the `usage` of the issuer {signer} lacks `issuing-certificates`"
     for issuer in path:
         if name := chain.forbidden_name(issuer, host_names(source), source.ip_sans):
-            return f"the name constraints of the issuer {chain.name(issuer)} forbid {name}"
+            return f"the name constraints of the issuer {chain.subject_name(issuer)} forbid {name}"
     return ""
+
+
+# Former names, which are released.
+look = read_issuer_with_chain

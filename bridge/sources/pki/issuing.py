@@ -12,12 +12,12 @@ from bridge.errors import VaultRefused
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import IssuerDocument
 from bridge.model.versions.labels import CHAIN, CHAIN_EXPIRES, EXPIRES
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki import chain, keystore, requests
-from bridge.sources.pki.checks import clock_difference
+from bridge.sources.pki.checks import clock_skew_message
 from bridge.sources.pki.source import PkiRole
 
 if TYPE_CHECKING:
@@ -34,8 +34,10 @@ def prepare(vault: Vault, action: MintGeneration, source: PkiRole) -> Callable[[
     issuer = requests.issuer_of(vault, source)
     if problem := source.why_no_certificate(issuer, time.time()):
         raise VaultRefused(Reason.CERTIFICATE_INVALID, problem)
-    issue = partial(requests.issue, vault, source, issuer.issuer, requests.vaults_time(vault))
-    vault_ahead = requests.clock_ahead(vault)
+    issue = partial(
+        requests.issue, vault, source, issuer.issuer, requests.current_vault_time(vault)
+    )
+    vault_ahead = requests.vault_clock_ahead_by(vault)
 
     def make() -> NewCredential:
         credential = issue()
@@ -52,18 +54,18 @@ def prepare(vault: Vault, action: MintGeneration, source: PkiRole) -> Callable[[
 def _raise_if_invalid(credential: NewCredential, vault_ahead: float) -> None:
     certificate = chain.read(credential.fields["certificate"])
     path = chain.longest_lived_path(certificate, chain.read_all(credential.fields["ca_chain"]))
-    not_before, not_after = max(map(chain.starts, path)), min(map(chain.ends, path))
+    not_before, not_after = max(map(chain.not_before, path)), min(map(chain.not_after, path))
     now = time.time()
     if not_before <= now < not_after:
         return
-    issuer = chain.name(chain.read(credential.fields["issuing_ca"]))
+    issuer = chain.subject_name(chain.read(credential.fields["issuing_ca"]))
     message = (
         f"the new certificate from {issuer} is not valid now, but from"
         f" {timestamp(not_before)} to {timestamp(not_after)}"
     )
     hint = "correct the role's `not_before` or `ttl`, or give it another issuer"
     if not_before <= now + vault_ahead < not_after:
-        hint = clock_difference(vault_ahead)
+        hint = clock_skew_message(vault_ahead)
     raise VaultRefused(Reason.CERTIFICATE_INVALID, message, hint=hint)
 
 
@@ -74,10 +76,10 @@ def _with_labels_and_keystores(
     passwords: Mapping[str, Concealed],
 ) -> NewCredential:
     labels = {**credential.labels, CHAIN: issuer.chain}
-    if issuer.expires < moment(labels[EXPIRES]):
+    if issuer.expires < parse_seconds(labels[EXPIRES]):
         labels[CHAIN_EXPIRES] = timestamp(issuer.expires)
     files = {
-        file: keystore.pack(credential.fields, alias, password)
+        file: keystore.pack_keystore(credential.fields, alias, password)
         for file, password in passwords.items()
     }
     return replace(credential, labels=labels, files=files)

@@ -38,7 +38,7 @@ def _unusable(path: str, problem: str) -> VaultRefused:
     return VaultRefused(Reason.FORMAT_CANNOT_HOLD, message, hint="put the password there, alone")
 
 
-def pack(fields: Mapping[str, Any], alias: str, password: Concealed) -> Concealed:
+def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) -> Concealed:
     """Return a keystore with one entry."""
     # Few secrets are keystores, and cryptography takes longer to import than most commands to run.
     from cryptography import x509  # noqa: PLC0415
@@ -52,3 +52,7 @@ def pack(fields: Mapping[str, Any], alias: str, password: Concealed) -> Conceale
     return Concealed(
         pkcs12.serialize_key_and_certificates(alias.encode(), key, certificate, issuers, encryption)
     )
+
+
+# Former names, which are released.
+pack = pack_keystore

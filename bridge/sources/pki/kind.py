@@ -21,21 +21,26 @@ from bridge.model.stored.leased import Leased
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, IssuerDocument
 from bridge.model.versions.source import Source
-from bridge.sources.checks import check_rules
-from bridge.sources.kind import InUse, Kind, Prepared, keys_of
+from bridge.sources.checks import check_capabilities
+from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
 from bridge.sources.lease_limits import tune_rule
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import (
-    check_abilities,
+    certificate_lifetime,
     check_key_pairs,
     check_lifetime,
     check_older_policy,
     check_passwords,
+    check_role_supports_request,
     check_validity,
-    life_of,
 )
 from bridge.sources.pki.source import FIELDS, PARAMETERS, PkiRole
-from bridge.sources.validation import Mistakes, mapping, of_credential, of_precheck
+from bridge.sources.validation import (
+    ValidationErrors,
+    as_mapping,
+    credential_key_errors,
+    precheck_key_errors,
+)
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -115,15 +120,15 @@ class Pki(Kind[PkiRole, PkiSection]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield errors in the content keys, and for a certificate without any name."""
         del document
-        section = mapping(secret.get(self.key))
+        section = as_mapping(secret.get(self.key))
         if not any(section.get(key) for key in ("common_name", "alt_names", "ip_sans", "uri_sans")):
             message = "a name is needed: this, or one in `alt_names`, `ip_sans` or `uri_sans`"
             yield ("secrets", name, self.key, "common_name"), message
-        yield from of_credential(name, secret, FIELDS)
-        yield from of_precheck(name, secret)
+        yield from credential_key_errors(name, secret, FIELDS)
+        yield from precheck_key_errors(name, secret)
 
     def look(self, vault: Vault, source: PkiRole, *, patient: bool) -> Document:
         """Return the role's issuer."""
@@ -131,13 +136,13 @@ class Pki(Kind[PkiRole, PkiSection]):
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
-    ) -> Prepared | str:
+    ) -> PreparedCredential | str:
         """Prepare issuing the next certificate."""
         from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
 
         del meta, in_use
         assert isinstance(action.source, PkiRole)  # noqa: S101 - narrows the type
-        return Prepared(issuing.prepare(vault, action, action.source))
+        return PreparedCredential(issuing.prepare(vault, action, action.source))
 
     def is_revoked(self, vault: Vault, source: PkiRole, leased: Leased) -> bool:
         """Look up the certificate by its serial number."""
@@ -177,10 +182,10 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Report whatever would keep a certificate from being issued, accepted or renewed."""
         if not isinstance(seen, IssuerDocument):
             return
-        where, issuer_rule = keys_of(source, desired), _issuer_rule(source)
+        where, issuer_rule = config_keys_of(source, desired), _issuer_rule(source)
         optional = (issuer_rule, tune_rule(source))  # earlier releases' policies lack them
         needed = tuple(rule for rule in self.rules(source) if rule not in optional)
-        lacking = list(check_rules(vault, where, needed))
+        lacking = list(check_capabilities(vault, where, needed))
         yield from lacking
         yield from check_key_pairs(source, desired)
         yield from check_passwords(source, desired)
@@ -190,12 +195,14 @@ class Pki(Kind[PkiRole, PkiSection]):
             role = requests.role_of(vault, source)
             limits = requests.limits_of(vault, source, role)
             is_known = requests.is_lifetime_known(vault, source, role)
-            vault_ahead = requests.clock_ahead(vault)
+            vault_ahead = requests.vault_clock_ahead_by(vault)
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
-        yield from check_abilities(source, role, where)
-        yield from check_validity(role, life_of(source, limits), vault_ahead, where, now)
+        yield from check_role_supports_request(source, role, where)
+        yield from check_validity(
+            role, certificate_lifetime(source, limits), vault_ahead, where, now
+        )
         yield from check_lifetime(source, limits, seen, desired, now, is_known=is_known)
 
 
@@ -204,3 +211,7 @@ def _issuer_rule(source: PkiRole) -> Rule:
     return Rule(
         f"{source.mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True
     )
+
+
+# Former names, which are released.
+check_abilities = check_role_supports_request

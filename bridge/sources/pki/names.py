@@ -36,7 +36,7 @@ def _punycode(name: str) -> str:
     return name
 
 
-def refusals(source: PkiRole, role: Role) -> Iterator[str]:
+def refused_names(source: PkiRole, role: Role) -> Iterator[str]:
     """Yield each name that a certificate certainly cannot have, with the remedy."""
     yield from _common_name_refusals(source, role)
     for name in _alternative_names(source):
@@ -154,3 +154,7 @@ def _uri_refusals(source: PkiRole, role: Role) -> Iterator[str]:
     for uri in source.uri_sans:
         if not any(_matches(uri, glob) for glob in allowed):
             yield f"{source} does not allow {uri}: add it to its `allowed_uri_sans`"
+
+
+# Former names, which are released.
+refusals = refused_names

@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from bridge.errors import NOT_UNDERSTOOD, VaultError, VaultRefused
+from bridge.errors import PARSE_ERRORS, VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
-from bridge.model.text.times import exact_timestamp, moment
+from bridge.model.text.times import exact_timestamp, parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
@@ -19,7 +19,7 @@ from bridge.sources.pki.source import FIELDS, PkiRole
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
-WRITE_THE_POLICY = "write the policy again, as `vault-bridge policy --commands` prints it"
+REWRITE_POLICY_HINT = "write the policy again, as `vault-bridge policy --commands` prints it"
 
 _NOT_STORED = re.compile(r"certificate with serial \S+ not found")
 
@@ -47,20 +47,22 @@ def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[s
 
 def limits_of(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
     """Return the TTLs that apply. Unlike in other engines, the role's replace the mount's."""
-    from bridge.servers.vault.roles import VAULTS_OWN_MAX  # noqa: PLC0415 - it imports hvac
+    from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL  # noqa: PLC0415 - it imports hvac
 
-    known = _known_limits(vault, source, role)
-    return RoleDocument(known.default_ttl or VAULTS_OWN_MAX, known.max_ttl or VAULTS_OWN_MAX)
+    limits = _known_limits(vault, source, role)
+    return RoleDocument(
+        limits.default_ttl or VAULT_DEFAULT_MAX_TTL, limits.max_ttl or VAULT_DEFAULT_MAX_TTL
+    )
 
 
 def is_lifetime_known(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> bool:
     """Return whether ``limits_of`` rests on no guess about the server's own TTLs."""
-    known = _known_limits(vault, source, role)
-    return bool((source.ttl or known.default_ttl) and known.max_ttl)
+    limits = _known_limits(vault, source, role)
+    return bool((source.ttl or limits.default_ttl) and limits.max_ttl)
 
 
 def _known_limits(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
-    mount = vault.leases.roles.effective(source.mount, f"roles/{source.role}")
+    mount = vault.leases.roles.effective_ttls(source.mount, f"roles/{source.role}")
     return RoleDocument(role.get("ttl") or mount.default_ttl, role.get("max_ttl") or mount.max_ttl)
 
 
@@ -70,7 +72,7 @@ def issuer_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> IssuerD
 
     role = role_of(vault, source, patient=patient)
     reference = source.issuer_ref or role["issuer_ref"] or "default"
-    return issuer.look(vault, source, reference, patient=patient)
+    return issuer.read_issuer_with_chain(vault, source, reference, patient=patient)
 
 
 def read_issuer(pem: str) -> IssuerDocument:
@@ -78,25 +80,25 @@ def read_issuer(pem: str) -> IssuerDocument:
     from bridge.sources.pki import chain  # noqa: PLC0415 - as above
 
     certificate = chain.read(pem)
-    return IssuerDocument(chain.fingerprint(certificate), chain.ends(certificate))
+    return IssuerDocument(chain.fingerprint(certificate), chain.not_after(certificate))
 
 
-def vaults_time(vault: Vault) -> str:
+def current_vault_time(vault: Vault) -> str:
     """Return the current time by Vault's clock, never a later one.
 
     A certificate is backdated, so its own dates do not give its creation time. Vault reports whole
     seconds; the local clock supplies the fraction if it agrees on the second.
     """
     now = time.time()
-    with suppress(VaultError, *NOT_UNDERSTOOD):  # a gateway may block this path alone
+    with suppress(VaultError, *PARSE_ERRORS):  # a gateway may block this path alone
         second = int(vault.health()["server_time_utc"])
         now = now if int(now) == second else second
     return exact_timestamp(now)
 
 
-def clock_ahead(vault: Vault) -> float:
+def vault_clock_ahead_by(vault: Vault) -> float:
     """Return by how many whole seconds Vault's clock is ahead of ours; 0 if unknown."""
-    return round(moment(vaults_time(vault)) - time.time())
+    return round(parse_seconds(current_vault_time(vault)) - time.time())
 
 
 def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCredential:
@@ -107,7 +109,9 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
         if error.reason != Reason.PERMISSION_DENIED:
             raise
         # Vault does not say whether the path or a parameter was denied.
-        raise VaultRefused(error.reason, not_granted(source), hint=WRITE_THE_POLICY) from None
+        raise VaultRefused(
+            error.reason, not_granted_message(source), hint=REWRITE_POLICY_HINT
+        ) from None
     serial = str(data["serial_number"])
     data["ca_chain"] = "\n".join(data.get("ca_chain") or [data["issuing_ca"]])
 
@@ -120,7 +124,7 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
     return NewCredential({name: data[name] for name in FIELDS}, created, labels, let_go)
 
 
-def not_granted(source: PkiRole) -> str:
+def not_granted_message(source: PkiRole) -> str:
     """Return the message for a request that the policy refuses."""
     parameters = ", ".join(f"`{name}`" for name in source.request[1])
     return f"the bridge's policy does not allow {source.mount}/{source.place} with {parameters}"
@@ -168,3 +172,9 @@ def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
     if not answer.get("revocation_time"):  # Vault also answers with a success if it declines
         message = f"Vault has not revoked {serial}"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint="has it expired by Vault's clock?")
+
+
+# Former names, which are released.
+vaults_time = current_vault_time
+clock_ahead = vault_clock_ahead_by
+not_granted = not_granted_message

@@ -8,7 +8,7 @@ from math import inf
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import (
     CredentialState,
     Document,
@@ -21,7 +21,7 @@ from bridge.model.versions.source import Identity, Source, StoredLease, StoredVe
 
 FIELDS = ("certificate", "private_key", "issuing_ca", "ca_chain")
 
-BACKDATED = 30.0
+DEFAULT_BACKDATE_SECONDS = 30.0
 """Seconds by which Vault backdates a certificate unless the role says otherwise."""
 
 PARAMETERS = (
@@ -147,20 +147,22 @@ class PkiRole(Source):
         if not isinstance(document, IssuerDocument):
             return None
         if document.revoked:
-            return f"the issuer {document.revoked} is revoked: {self.another_issuer}"
+            return f"the issuer {document.revoked} is revoked: {self.replace_issuer_remedy}"
         if document.expires <= now:
             expiry = f"{timestamp(document.expires)}, if the bridge's clock is right"
-            return f"the issuer {document.name} expired at {expiry}: {self.another_issuer}"
+            return f"the issuer {document.name} expired at {expiry}: {self.replace_issuer_remedy}"
         if document.unfit:
-            return f"{document.unfit}: correct that, or {self.another_issuer}"
+            return f"{document.unfit}: correct that, or {self.replace_issuer_remedy}"
         return None
 
     @property
-    def another_issuer(self) -> str:
+    def replace_issuer_remedy(self) -> str:
         """The remedy for an unusable issuer."""
         return (
             "name a new issuer in `issuer_ref`" if self.issuer_ref else "give the role a new issuer"
         )
+
+    another_issuer = replace_issuer_remedy  # released name
 
     def inferred(
         self, mirrors: Sequence[StoredVersion], refused: Identity | None
@@ -184,16 +186,16 @@ class PkiRole(Source):
         that, until its own expiry.
         """
         leased = mirror.leased
-        expires = moment(leased.expires) if leased else 0.0
+        expires = parse_seconds(leased.expires) if leased else 0.0
         if leased is None or not expires:
             message = f"the label with the expiry of {mirror.docker_name} is damaged"
             return CredentialState(None, unknown=Unknown(Reason.NOT_UNDERSTOOD, message))
-        granted = expires - moment(mirror.identity.created)
+        granted = expires - parse_seconds(mirror.identity.created)
         expires_at = started + granted
         life = Life(
             started=started, ends=expires_at, granted=granted, renewed=False, renewable=False
         )
-        chain_expires = moment(leased.chain_expires, inf)
+        chain_expires = parse_seconds(leased.chain_expires, inf)
         state = CredentialState(life, min(expires_at, chain_expires))
         if not isinstance(document, IssuerDocument):
             return state
@@ -201,11 +203,11 @@ class PkiRole(Source):
             outdated = f"{self} has another issuer" if looked and leased.issuer else ""
             return replace(state, outdated=outdated)
         if document.revoked:
-            problem = f"its issuer {document.revoked} is revoked: {self.another_issuer}"
+            problem = f"its issuer {document.revoked} is revoked: {self.replace_issuer_remedy}"
             return replace(state, rejected=problem, final=problem, revoked_issuer=document.revoked)
         if document.expires <= min(expires, chain_expires):  # no successor would last longer
             expiry = f"{timestamp(document.expires)} ({document.name})"
-            final = f"its issuer expires at {expiry}: {self.another_issuer}"
+            final = f"its issuer expires at {expiry}: {self.replace_issuer_remedy}"
             return CredentialState(life, min(expires_at, document.expires), final=final)
         return state
 

@@ -15,22 +15,22 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import Leased
-from bridge.model.text.times import instant, timestamp
+from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import NEVER_ROTATED, Document, StaticDocument
 from bridge.model.versions.labels import ROLE
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.checks import (
-    OUTAGE,
-    TERMINATE,
-    check_rules,
-    check_whole_login,
+    MIN_OUTAGE_TOLERANCE,
+    TERMINATE_CONNECTIONS_SQL,
+    check_capabilities,
+    check_username_and_password,
     closes_connections,
-    span,
+    rounded_up_duration,
 )
-from bridge.sources.kind import InUse, Kind, NewCredential, Prepared, keys_of
+from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential, config_keys_of
 from bridge.sources.static.source import StaticRoles
-from bridge.sources.validation import Mistakes, mapping, of_credential
+from bridge.sources.validation import ValidationErrors, as_mapping, credential_key_errors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -62,16 +62,16 @@ class Static(Kind[StaticRoles, StaticSection]):
 
     def mistakes(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> Mistakes:
+    ) -> ValidationErrors:
         """Yield errors in the content keys, and for a role that is named twice."""
         del document
-        yield from of_credential(name, secret)
+        yield from credential_key_errors(name, secret)
         _, roles = _raw_roles(secret)
         if len(set(roles)) < len(roles):
             message = "two different roles are needed, so that both are valid together"
             yield ("secrets", name, "static", "roles"), message
 
-    def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> Mistakes:
+    def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> ValidationErrors:
         """Yield an error for each role that two secrets use: one would rotate the other's."""
         owners: dict[tuple[str, str], str] = {}
         for name, secret in secrets.items():
@@ -90,7 +90,7 @@ class Static(Kind[StaticRoles, StaticSection]):
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
-    ) -> Prepared | str:
+    ) -> PreparedCredential | str:
         """Prepare rotating an unused role and reading its password, or return why it must wait.
 
         The password is mirrored only after ``last_vault_rotation`` has changed. After a lost answer
@@ -107,11 +107,13 @@ class Static(Kind[StaticRoles, StaticSection]):
             if action.rotate:
                 statics.rotate(source, role)
             password = statics.password(source, role)
-            if action.rotate and instant(password.rotated) <= instant(last_rotated):
+            if action.rotate and parse_nanoseconds(password.rotated) <= parse_nanoseconds(
+                last_rotated
+            ):
                 raise VaultUnreachable(f"Vault has not rotated the role {role} yet")
             return NewCredential(password.fields, password.rotated, {ROLE: role})
 
-        return Prepared(make, lasting=action.rotate)
+        return PreparedCredential(make, lasting=action.rotate)
 
     def read_version(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
         """Read a password again, for an alias; None if its role was rotated since."""
@@ -152,10 +154,12 @@ class Static(Kind[StaticRoles, StaticSection]):
         del now
         if isinstance(seen, StaticDocument):
             yield from check_static(source, seen, desired)
-            yield from check_rules(vault, keys_of(source, desired), self.rules(source))
+            yield from check_capabilities(
+                vault, config_keys_of(source, desired), self.rules(source)
+            )
         if len(source.roles) > 1:
-            yield from check_whole_login(source, desired)
-            yield from _check_connections(vault, source, keys_of(source, desired))
+            yield from check_username_and_password(source, desired)
+            yield from _check_connections(vault, source, config_keys_of(source, desired))
 
 
 def _check_connections(vault: Vault, source: StaticRoles, where: str) -> Iterator[Finding]:
@@ -172,14 +176,14 @@ def _check_connections(vault: Vault, source: StaticRoles, where: str) -> Iterato
         message = (
             f"rotating {' or '.join(names)} leaves its connections open, and they may still read"
             " and write: let `rotation_statements` set the password and then close them, in"
-            f" PostgreSQL with `{TERMINATE}`"
+            f" PostgreSQL with `{TERMINATE_CONNECTIONS_SQL}`"
         )
         yield Finding(Level.WARNING, where, message)
 
 
 def _raw_roles(secret: Mapping[str, Any]) -> tuple[str, list[str]]:
     """Return the mount and the static roles in the raw data of a secret."""
-    static = mapping(secret.get("static"))
+    static = as_mapping(secret.get("static"))
     roles = static.get("roles")
     names = [str(role).strip() for role in roles] if isinstance(roles, list) else []
     return without_slashes(str(static.get("mount"))), names
@@ -207,18 +211,21 @@ def check_static(
             remaining = rules.rotate_before * role.period
             if role.period < (rules.rotate_every or 0):
                 message = (
-                    f"Vault rotates {name} each {span(role.period)} by itself, before"
-                    f" lease.rotate_every ({span(rules.rotate_every or 0)}): the password in use"
+                    f"Vault rotates {name} each {rounded_up_duration(role.period)} by itself, "
+                    "before"
+                    f" lease.rotate_every ({rounded_up_duration(rules.rotate_every or 0)}): "
+                    "the password in use"
                     " would change in between; set its `rotation_period` much higher"
                 )
-            elif remaining < 2 * timeout + OUTAGE:
+            elif remaining < 2 * timeout + MIN_OUTAGE_TOLERANCE:
                 message = (
-                    f"Vault rotates {name} each {span(role.period)} by itself, and"
-                    f" {span(remaining)} of that (lease.rotate_before) are too little for two rolls"
+                    f"Vault rotates {name} each {rounded_up_duration(role.period)} by itself, and"
+                    f" {rounded_up_duration(remaining)} of that (lease.rotate_before) are "
+                    "too little for two rolls"
                     " and an outage: set its `rotation_period` much higher"
                 )
             else:
-                period = f"each {span(role.period)}"
+                period = f"each {rounded_up_duration(role.period)}"
                 message = f"{name}: Vault rotates it {period} by itself, the bridge before that"
                 yield Finding(Level.OK, where, message)
                 continue
@@ -253,13 +260,15 @@ def _check_schedules(document: StaticDocument, where: str, timeout: float) -> It
     if len(times) > 1 and gap < needed:
         message = (
             f"{schedule}: too close together to move services from one to the other, so logins can"
-            f" fail; give both roles a long `rotation_period`, or schedules {span(needed)} or more"
+            " fail; give both roles a long `rotation_period`, "
+            f"or schedules {rounded_up_duration(needed)} or more"
             " apart"
         )
         yield Finding(Level.ERROR, where, message, Exit.HELD)
     else:
         message = (
             f"{schedule}: the bridge switches roles before that, but cannot check that later"
-            f" rotations are {span(needed)} or more apart; a long `rotation_period` is safer"
+            f" rotations are {rounded_up_duration(needed)} or more apart; "
+            "a long `rotation_period` is safer"
         )
         yield Finding(Level.WARNING, where, message)

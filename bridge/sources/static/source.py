@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import (
     CredentialState,
     Document,
@@ -107,7 +107,10 @@ class StaticRoles(RoleSet):
             reason = unreadable.reason if unreadable else Reason.UNMAPPED
             message = unreadable.message if unreadable else f"{name} is not in the configuration"
             return CredentialState(None, unknown=Unknown(reason, message))
-        rotated, created = instant(role.rotated), instant(mirror.identity.created)
+        rotated, created = (
+            parse_nanoseconds(role.rotated),
+            parse_nanoseconds(mirror.identity.created),
+        )
         # An earlier rotation than the password's own means a stale read, or a restored Vault.
         if rotated < created and not looked:
             unknown = Unknown(Reason.LOOKING_AGAIN, "Vault was last read before it was issued")

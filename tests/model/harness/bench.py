@@ -11,22 +11,22 @@ from functools import partial
 from typing import Any, ParamSpec, cast
 
 from bridge.errors import SwarmUnreachable
-from bridge.loop.reconcile import Step
+from bridge.loop.reconcile import CycleResult
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan, is_written
+from bridge.model.cycle.plan import Plan, has_writes_besides_renewals
 from bridge.model.cycle.world import World
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import labels_by_service
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.observe.vault.read import look_at_generation, look_at_vault
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.observe.vault.read import look_up_generation, read_vault_view
 from bridge.runtime import logs
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 from tests.model.harness.process import SETTINGS, Process
 from tests.model.harness.runs import tuples
 from tests.support.fakes import Clock, Crash, Failing, FakeSwarm, FakeVault, Json
@@ -124,7 +124,7 @@ class Bench:
         """Read the swarm; the view is reused while the swarm is unchanged."""
         contents, now = self.swarm.contents(), self.clock()
         if self._cached_view is None or self._cached_view[0] != contents:
-            view = look_at_swarm(cast("Swarm", self.swarm), "default", now)
+            view = read_swarm_view(cast("Swarm", self.swarm), "default", now)
             self._cached_view = contents, view
         elif self._cached_view[1].as_of != now:
             # Keep the view's cached lookups: none depends on the time of the read.
@@ -136,10 +136,10 @@ class Bench:
     def look_at_all(self) -> World:
         """Read both servers as a command does, without the bridge."""
         swarm, vault, now = self.look(), cast("Vault", self.vault), self.clock()
-        view = look_at_vault(vault, Units(self.desired.sources), now)
+        view = read_vault_view(vault, ReadUnits(self.desired.sources), now)
         generations = {
-            version.id: look_at_generation(vault, version, now)
-            for version in swarm.mirrors
+            version.id: look_up_generation(vault, version, now)
+            for version in swarm.versions
             if version.leased and version.leased.lease and not version.leased.ended
         }
         return World(replace(view, generations=generations), swarm)
@@ -211,12 +211,12 @@ class Bench:
         self._run(self.process().step, reads_anew=False, hears_events=False)
 
     def _run(
-        self, step: Callable[[], Step], *, reads_anew: bool = True, hears_events: bool = True
+        self, step: Callable[[], CycleResult], *, reads_anew: bool = True, hears_events: bool = True
     ) -> Plan:
         self.reads_anew = reads_anew
-        for event in self.swarm.happened() if hears_events else ():
+        for event in self.swarm.take_events() if hears_events else ():
             for process in self._processes.values():
-                process.reconciler.follower.heard(event)
+                process.reconciler.swarm_cache.heard(event)
         writes = len(self.swarm.writes)
         try:
             plan = step().plan
@@ -294,7 +294,7 @@ class Bench:
     def _is_idle(self) -> bool:
         """Return whether the latest plan has no action, wait or retry left."""
         plan = self.plan
-        if plan is None or is_written(plan):
+        if plan is None or has_writes_besides_renewals(plan):
             return False
         # Only renewals are left, and they go on for ever.
         return replace(plan, chains=()).finished and not any(hold.until for hold in plan.holds)
@@ -341,9 +341,9 @@ class Bench:
         for _ in range(unseen):
             self.tick()
         self.swarm.report_ended_tasks_again()
-        self.swarm.happened()
+        self.swarm.take_events()
         for process in self._processes.values():
-            process.reconciler.follower.opened()
+            process.reconciler.swarm_cache.opened()
 
     def tick(self) -> None:
         """Let a second pass."""
@@ -355,7 +355,7 @@ class Bench:
 
     def move_by_hand(self, service_id: str, secret: str, back: int | None) -> None:
         """Deploy a file that names a former version of a secret, or with None lacks the secret."""
-        versions = self.look().mirrors_of("default", secret)
+        versions = self.look().versions_of("default", secret)
         file_by_id = {}
         for version in versions:
             file_by_id |= {stored.id: file for file, stored in version.files.items()}
@@ -407,10 +407,13 @@ class Bench:
             labels = raw["Spec"]["Labels"]
             by_service = labels_by_service(labels)
             for gone in by_service.keys() - alive:
-                assert by_service[gone] == {aside_label(gone)}, raw
-                assert Quarantine.read(labels[aside_label(gone)]).by in (By.FAILURE, By.SUSPECT)
-                version = self.look().mirror_by_id[raw["ID"]]
-                own = self.look().mirrors_of(version.instance, version.secret)
+                assert by_service[gone] == {quarantine_label_name(gone)}, raw
+                assert Quarantine.read(labels[quarantine_label_name(gone)]).by in (
+                    QuarantineCause.FAILURE,
+                    QuarantineCause.SUSPECT,
+                )
+                version = self.look().version_by_id[raw["ID"]]
+                own = self.look().versions_of(version.instance, version.secret)
                 newer = (other for other in own if other.good and other.order > version.order)
                 assert all(self._files_of(other) == self._files_of(version) for other in newer), raw
 

@@ -12,7 +12,7 @@ from typing import Any, cast
 from bridge.config import Configuration
 from bridge.errors import AnswerLost, SwarmError
 from bridge.loop.controller import Loop
-from bridge.model.cycle.leadership import Holder, lease_config_name
+from bridge.model.cycle.leadership import LeaderLeaseHolder, lease_config_name
 from bridge.model.versions.labels import ACCESSOR
 from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
@@ -52,15 +52,15 @@ class Line:
 class VaultLine(Line):
     """A bridge's own session with Vault; its login never expires."""
 
-    pause: float | None = None
-    is_warm = True
+    seconds_until_renewal: float | None = None
+    has_fresh_token = True
 
     def __init__(self, server: FakeVault, hook: Hook) -> None:
         super().__init__(server, hook)
         self.kv = Line(server.kv, hook)
         self.leases = Line(server.leases, hook)
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         """Do nothing: the login needs no renewal."""
 
 
@@ -139,7 +139,7 @@ class Machine:
         if token and token.renewed is not None:
             return  # it is permanent
         config = swarm.config(lease_config_name("default")) or {}
-        holder = Holder.read(config.get("Spec", {}).get("Labels") or {})
+        holder = LeaderLeaseHolder.read(config.get("Spec", {}).get("Labels") or {})
         if not (self.fenced and holder and self.bridge.is_holder(holder)):
             self.wrong.append(name)
 
@@ -159,6 +159,6 @@ class Driven(Loop):
             pause = 1.0
         self.due = self._clock.boot() + pause
 
-    def is_holder(self, holder: Holder) -> bool:
+    def is_holder(self, holder: LeaderLeaseHolder) -> bool:
         """Return whether this loop is the given holder of the leader's lease."""
         return self._wiring.lease.is_held_by(holder)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import cast
 
-from bridge.cli.wait.follow import Verdicts, exit_code, follow
+from bridge.cli.wait.follow import Verdicts, poll_until_final, wait_exit_code
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     Content,
@@ -17,10 +17,10 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.content.payload import Concealed
-from bridge.model.stored.requests import Adopted
+from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.verdict import WaitGoal
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
@@ -40,7 +40,7 @@ def current_version(bench: Bench, path: str) -> Version:
 def wait(bench: Bench, path: str, *, until_unused: bool = False) -> tuple[Exit, list[Verdicts]]:
     """Run ``wait`` beside a slow bridge; return its exit code, and each cycle's verdicts."""
     version = current_version(bench, path)
-    goal = Goal(f"kv/{path}", version, version, until_unused)
+    goal = WaitGoal(f"kv/{path}", version, version, until_unused)
     seen: list[Verdicts] = []
     now = 0.0
 
@@ -56,7 +56,7 @@ def wait(bench: Bench, path: str, *, until_unused: bool = False) -> tuple[Exit, 
         nonlocal now
         now += seconds
 
-    return exit_code(follow(poll, 200 * SLOW_CYCLE, print, lambda: now, sleep)), seen
+    return wait_exit_code(poll_until_final(poll, 200 * SLOW_CYCLE, print, lambda: now, sleep)), seen
 
 
 class Application(Bench):
@@ -94,7 +94,7 @@ class Application(Bench):
         """Adopt the hand-made secrets as the current version."""
         version = current_version(self, "app")
         adopted = {
-            ref["SecretName"]: [Adopted(ref["SecretID"], version.version, version.created)]
+            ref["SecretName"]: [AdoptionMatch(ref["SecretID"], version.version, version.created)]
             for ref in self._hand_made
         }
         self.operator.adopt(adopted, "")

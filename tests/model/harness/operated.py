@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from bridge.decide.status.advice import next_steps
-from bridge.model.advice.words import in_words
+from bridge.decide.status.advice import advice_steps_for
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -121,4 +121,4 @@ class Operated(Bench):
         return next(condition for condition in self.plan.conditions if condition.name == name)
 
     def advice(self, name: str) -> str:
-        return in_words(next_steps(self.condition(name)), name)
+        return format_steps(advice_steps_for(self.condition(name)), name)

@@ -15,7 +15,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.configuration.desired import Mapping as ServiceMapping
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
@@ -98,6 +98,6 @@ class Pair(Bench):
         assert self.plan
         assert self.plan.finished
         view = self.look()
-        marks = ((m.docker_name, mark.by) for m in view.mirrors for mark in m.asides.values())
-        blamed = {name for name, by in marks if by != By.OPERATOR}
+        marks = ((m.docker_name, mark.by) for m in view.versions for mark in m.asides.values())
+        blamed = {name for name, by in marks if by != QuarantineCause.OPERATOR}
         return sorted(ref.secret_name for ref in view.services[0].references), sorted(blamed)

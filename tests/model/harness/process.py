@@ -12,20 +12,20 @@ from unittest.mock import patch
 
 from bridge.config import Configuration
 from bridge.evidence.auditor import Auditor
-from bridge.leader.lease import Lead, Lease
-from bridge.loop.outage import Knowledge, Renewer
-from bridge.loop.reconcile import Reconciler, Step
+from bridge.leader.lease import LeaderLease, Leadership
+from bridge.loop.outage import LastSwarmRead, OutageLeaseRenewer
+from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.probe import Verification, Verified
+from bridge.model.configuration.probe import Verification, VerificationResult
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.vault.folder import Unit
+from bridge.model.vault.folder import ReadUnit
 from bridge.model.versions.source import Source
-from bridge.observe.swarm.watcher import SwarmWatch
-from bridge.observe.vault.trigger import Writes
+from bridge.observe.swarm.watcher import SwarmWatcher
+from bridge.observe.vault.trigger import TriggerWrites
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime import logs
 from bridge.runtime.clock import Clock as TwoClocks
@@ -74,7 +74,7 @@ class Process:
         self._bench = bench
         self._manager = _Manager(bench.swarm, GuardedWrites(bench.swarm, self.desired, bench.fail))
         self._stopped_at: float | None = None
-        self._knowledge = Knowledge()
+        self._knowledge = LastSwarmRead()
         self.planner = CheckedPlanner(bench.fail)
         self._began = bench.clock()
         self._swarm_at_step_start = bench.swarm.contents()
@@ -84,27 +84,29 @@ class Process:
         swarm = cast("Swarm", self._manager)
         wiring = Wiring(configuration, clock=clock, vault=cast("Vault", bench.vault), swarm=swarm)
         wiring.lease = _GrantedLease(swarm, self.desired.instance, lambda: bench.fence)
-        wiring.lead = Lead(wiring.lease, lambda: False)
+        wiring.lead = Leadership(wiring.lease, lambda: False)
         with (
             patch("bridge.loop.watch.VaultWatcher", self._make_watcher),
             patch("bridge.loop.watch.Verifier", lambda: _Verifier(bench.refuted)),
             patch("bridge.loop.reconcile.Auditor", self._make_auditor),
-            patch("bridge.loop.planning.Planner", lambda: self.planner),
-            patch("bridge.loop.watch.SwarmWatch", self._make_swarm_watch),
+            patch("bridge.loop.planning.IncrementalPlanner", lambda: self.planner),
+            patch("bridge.loop.watch.SwarmWatcher", self._make_swarm_watch),
             patch("bridge.observe.swarm.cache.DerivedView", lambda: CheckedView(bench.fail)),
         ):
             self.reconciler = Reconciler(
                 configuration, wiring, clock, logs.logger(), knowledge=self._knowledge
             )
-        self.reconciler.follower.opened()
+        self.reconciler.swarm_cache.opened()
 
-    def step(self) -> Step:
+    def step(self) -> CycleResult:
         """Run one cycle."""
         self._began = self._bench.clock()
         self._swarm_at_step_start = self._bench.swarm.contents()
         return self.reconciler.step()
 
-    def step_with_late_answers(self, late: Collection[Source], unread: Collection[Source]) -> Step:
+    def step_with_late_answers(
+        self, late: Collection[Source], unread: Collection[Source]
+    ) -> CycleResult:
         """Run a cycle in which Vault has not answered for some sources yet.
 
         Args:
@@ -118,34 +120,34 @@ class Process:
         finally:
             self._watcher.late = set()
 
-    def step_on_a_stale_read(self) -> Step:
+    def step_on_a_stale_read(self) -> CycleResult:
         """Decide with the time and state of the latest cycle, but act on the present swarm."""
         self._stopped_at = self._began
         self._manager.stale = self._bench.swarm.as_it_was(self._swarm_at_step_start)
         self._watcher.late = set(self.desired.sources)
-        self.reconciler.follower.forget()
+        self.reconciler.swarm_cache.invalidate_all()
         try:
             return self.reconciler.step()
         finally:
             self._end_stale_read()
             self._watcher.late = set()
-            self.reconciler.follower.forget()
+            self.reconciler.swarm_cache.invalidate_all()
 
     def stand_by(self) -> None:
         """Run a cycle as a standby, without its login to Vault."""
-        with patch("bridge.loop.reconcile.StandBy.look"):
+        with patch("bridge.loop.reconcile.StandBy.keep_ready"):
             self.reconciler.stand_by()
 
-    def renewer(self) -> Renewer:
+    def renewer(self) -> OutageLeaseRenewer:
         """Return what the thread for outages of the swarm would run from now on."""
         last_read, vault = self._knowledge.last_read, cast("Vault", self._bench.vault)
         assert last_read
         writes = BackgroundWrites(vault)
-        return Renewer(last_read, self.desired, vault, writes, self._now, logs.logger())
+        return OutageLeaseRenewer(last_read, self.desired, vault, writes, self._now, logs.logger())
 
     def trigger(self, path: str, created: str) -> None:
         """Simulate the polling thread that finds a write to ``poll.trigger``."""
-        self._watcher.fire(Writes(created, frozenset((path,)), everything=False))
+        self._watcher.fire(TriggerWrites(created, frozenset((path,)), everything=False))
 
     def _now(self) -> float:
         return self._stopped_at or self._bench.clock()
@@ -159,8 +161,8 @@ class Process:
             self._watcher = _EagerWatcher(*arguments)
         return self._watcher
 
-    def _make_swarm_watch(self, *arguments: Any, **named: Any) -> SwarmWatch:
-        self.swarm_watch = SwarmWatch(*arguments, **named)
+    def _make_swarm_watch(self, *arguments: Any, **named: Any) -> SwarmWatcher:
+        self.swarm_watch = SwarmWatcher(*arguments, **named)
         return self.swarm_watch
 
     def _make_auditor(self, *arguments: Any, **named: Any) -> Auditor:
@@ -192,14 +194,14 @@ class _Manager:
         return getattr(self._guarded if name in GuardedWrites.CALLS else self._swarm, name)
 
 
-class _GrantedLease(Lease):
+class _GrantedLease(LeaderLease):
     """A lease that every process believes it holds; only the fence can report otherwise."""
 
     def __init__(self, swarm: Swarm, instance: str, fence: Callable[[], bool]) -> None:
         super().__init__(swarm, instance=instance)
         self._fence = fence
 
-    def hold(self) -> bool:
+    def take_or_renew_if_due(self) -> bool:
         return True
 
     def is_ours(self) -> bool:
@@ -220,19 +222,19 @@ class _EagerWatcher(VaultWatcher):
 
     late: Collection[Source] = ()
 
-    def catch_up(self) -> None:
+    def read_all_due(self) -> None:
         if not self.is_slowed_at_rest:
-            self._schedule.all_due(self._clock.boot())
-        super().catch_up()
+            self._schedule.make_all_due(self._clock.boot())
+        super().read_all_due()
 
-    def fire(self, writes: Writes) -> None:
-        self._fire(writes)
+    def fire(self, writes: TriggerWrites) -> None:
+        self._schedule_triggered_reads(writes)
 
-    def _ask(self, vault: Vault, unit: Unit) -> None:
+    def _read_unit(self, vault: Vault, unit: ReadUnit) -> None:
         if any(source in self.late for source in unit):
-            self._schedule.answered(unit, self._clock.boot())
+            self._schedule.record_answer(unit, self._clock.boot())
         else:
-            super()._ask(vault, unit)
+            super()._read_unit(vault, unit)
 
 
 class _Verifier:
@@ -244,15 +246,15 @@ class _Verifier:
 
     def __init__(self, refuted: Collection[str]) -> None:
         self._refuted = refuted
-        self._results: dict[Verification, Verified] = {}
+        self._results: dict[Verification, VerificationResult] = {}
 
-    def want(self, wanted: Iterable[Verification]) -> None:
+    def set_requested(self, wanted: Iterable[Verification]) -> None:
         self._results = {
-            verification: Verified(verification.service not in self._refuted)
+            verification: VerificationResult(verification.service not in self._refuted)
             for verification in wanted
         }
 
-    def found(self) -> Mapping[Verification, Verified]:
+    def results(self) -> Mapping[Verification, VerificationResult]:
         return self._results
 
 
@@ -262,10 +264,10 @@ class _Witness(Auditor):
     decided: Callable[[World, Plan], None]
     acted: Callable[[Outcome], None]
 
-    def begin(self, world: World, plan: Plan) -> Plan:
+    def begin_cycle(self, world: World, plan: Plan) -> Plan:
         self.decided(world, plan)
-        return super().begin(world, plan)
+        return super().begin_cycle(world, plan)
 
-    def tell(self, outcome: Outcome) -> None:
+    def record_outcome(self, outcome: Outcome) -> None:
         self.acted(outcome)
-        super().tell(outcome)
+        super().record_outcome(outcome)

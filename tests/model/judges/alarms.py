@@ -48,7 +48,7 @@ class Alarms(LeasedMachine):
         may_sleep = plan.finished and not plan.doubtful
         self._next_cycle_by = now + (LONGEST_PAUSE if may_sleep else 1)
         alarmed = {hold.secret for hold in plan.holds if hold.reason in ALARMS and not hold.waits}
-        lost = {condition.name for condition in plan.conditions if condition.lost}
+        lost = {condition.name for condition in plan.conditions if condition.has_lost_credential}
         if alarmed or lost:
             assert exit_code(plan) != Exit.DONE, f"exit 0 in spite of {alarmed | lost}"
         silent = [
@@ -63,7 +63,7 @@ class Alarms(LeasedMachine):
 
     def _held_credentials(self) -> Iterator[tuple[str, SecretVersion]]:
         """Yield each service with the generations that its tasks have, or would start with."""
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         for raw in filter(replicas_of, self.swarm.services()):
             tasks = (t for t in self.running(raw["ID"]) if t["Status"]["State"] == "running")
             held = self.version_ids(ids(raw["Spec"]).union(*map(held_by, tasks)))
@@ -89,5 +89,5 @@ class Alarms(LeasedMachine):
         return version.secret in lost and not expired_unannounced
 
     def _has_replacement(self, version: SecretVersion) -> bool:
-        own = self.look().mirrors_of("default", version.secret)
+        own = self.look().versions_of("default", version.secret)
         return any(self.is_valid(other) and not self._is_in_danger(other) for other in own)

@@ -14,7 +14,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
 from bridge.report.vault_status.documents import SECRETS, Version
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.runs import step
 from tests.model.harness.status import Status
@@ -97,10 +97,10 @@ class Claims(Machine):
         assert self.plan
         return Status(self.desired, self.former, self.plan)
 
-    def goal(self, wanted: Write, *, until_unused: bool) -> Goal:
+    def goal(self, wanted: Write, *, until_unused: bool) -> WaitGoal:
         """Return the goal of ``wait`` for a version."""
         current = self.ledger.writes_to(wanted.path)[-1]
-        return Goal(
+        return WaitGoal(
             f"kv/{wanted.path}",
             Version(wanted.number, wanted.created),
             Version(current.number, current.created),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
@@ -82,7 +82,7 @@ class CrashLoops(Bench):
     def plan_of_status(self) -> Plan:
         """Return the plan of a ``status`` that has neither Vault nor the leader's memory."""
         swarm, now = self.look(), self.clock()
-        vault = infer_vault(self.desired, swarm, now, {})
+        vault = infer_vault_view(self.desired, swarm, now, {})
         return decide(self.desired, World(vault, swarm), Memory(), now)
 
 

@@ -12,10 +12,10 @@ from typing import Any, cast
 from unittest.mock import patch
 
 from bridge.guard import calls, shown
-from bridge.guard.engine import Engine
+from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.quota import TreeQuota
-from bridge.guard.refusals import EngineError, Refused
-from bridge.guard.rules import Rules
+from bridge.guard.refusals import EngineError, GuardRefusal
+from bridge.guard.rules import GuardRules
 from bridge.guard.server import MAX_BODY
 from bridge.model.configuration.desired import Desired
 from bridge.model.content.payload import Concealed
@@ -42,7 +42,7 @@ class GuardedWrites:
 
     def __init__(self, swarm: FakeSwarm, desired: Desired, fail: Callable[[Exception], None]):
         self._swarm = swarm
-        self._rules = Rules(desired, max_versions=1000)
+        self._rules = GuardRules(desired, max_versions=1000)
         self._fail = fail
 
     def create_secret(
@@ -64,7 +64,7 @@ class GuardedWrites:
         # The model's bridge reads the fake itself, so it repeats labels that a guard hides.
         present = self._swarm.stored_secrets().get(secret_id, {"Spec": {"Labels": {}}})
         labels_before = present["Spec"]["Labels"]
-        visible = shown.secret(present, self._rules.instance)["Spec"]["Labels"]
+        visible = shown.visible_secret(present, self._rules.instance)["Spec"]["Labels"]
         hidden = labels_before.keys() - visible.keys()
         sent = {k: v for k, v in labels.items() if k not in hidden or v != labels_before[k]}
         wanted = {"Labels": dict(labels)}
@@ -90,7 +90,7 @@ class GuardedWrites:
 
     def _judge(
         self,
-        right: rights.Right,
+        right: rights.EngineRight,
         body: Json,
         object_id: str = "",
         index: int = 0,
@@ -104,7 +104,7 @@ class GuardedWrites:
         engine, content = _Engine(self._swarm), json.dumps(body)
         call = calls._Call(  # noqa: SLF001 - the fake's ids fit none of the guard's URLs
             rules=self._rules,
-            engine=cast("Engine", engine),
+            engine=cast("GuardEngineConnection", engine),
             object_id=object_id,
             query={"version": str(index)},
             body=json.loads(content),
@@ -117,7 +117,7 @@ class GuardedWrites:
             # After an error of the engine the bridge reads again, with or without a guard.
             with patch.object(calls, "_ID", _FAKE_ID), suppress(EngineError):
                 calls._HANDLERS[right](call)  # noqa: SLF001 - as above
-        except Refused as refusal:
+        except GuardRefusal as refusal:
             self._fail(AssertionError(f"the guard's rule {refusal.rule} would refuse: {refusal}"))
         if engine.written is not None:
             differing = [k for k, v in (wanted or body).items() if engine.written.get(k) != v]

@@ -14,7 +14,7 @@ from typing import Literal, NamedTuple
 from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, FILE, PREFIX, UNUSED
 from tests.model.judges.promises import held_by, ids
 from tests.support.fakes import Clock, FakeSwarm, FakeVault, Json
-from tests.support.fakes.cluster import ended
+from tests.support.fakes.cluster import has_finished
 
 LONGEST_LIFE = 6.0
 """Longest time between two task failures in a crash loop, in seconds."""
@@ -120,7 +120,7 @@ class Ledger:
         for service_id, secret_ids in self.specs.items():
             self.had.update((service_id, value) for value in self.values_of(secret_ids))
         tasks = self._swarm.tasks()
-        self.tasks = [task for task in tasks if not ended(task)]
+        self.tasks = [task for task in tasks if not has_finished(task)]
         for task in tasks:
             if task["ID"] in self._swarm.crashed and task["ID"] not in self._failed_tasks:
                 self._note_crash(task)

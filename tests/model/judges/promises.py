@@ -12,14 +12,14 @@ from dataclasses import dataclass
 
 from bridge.model.reasons import State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import moment
-from bridge.model.versions.labels import GOOD, NO_TASK, ROLL, TROUBLE, WAS_UP, WOKEN
+from bridge.model.text.times import parse_seconds
+from bridge.model.versions.labels import GOOD, NO_TASK, REFUSED_WRITE, ROLL, WAS_UP, WOKEN
 from bridge.model.versions.names import state_config_name
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.runs import step
 from tests.model.judges.crash_loops import CrashLoops
 from tests.support.fakes import Json
-from tests.support.fakes.cluster import ended
+from tests.support.fakes.cluster import has_finished
 from tests.support.fakes.store import replicas_of, secrets_of
 
 QUIET_MINUTE = 60.0
@@ -70,7 +70,7 @@ class Promises(CrashLoops):
         for raw in self.swarm.services():
             assert secret_id not in ids(raw["Spec"]) | ids(raw.get("PreviousSpec")), raw
         for task in self.swarm.tasks():
-            assert ended(task) or secret_id not in held_by(task), task
+            assert has_finished(task) or secret_id not in held_by(task), task
         assert secret_id not in self.rollback_targets(deferred=True)
 
     def rollback_targets(self, *, deferred: bool = False) -> set[str]:
@@ -112,7 +112,7 @@ class Promises(CrashLoops):
             restarts_nothing = status.get("State") == "rollback_paused" and is_up
             assert self.nodes_down() or status.get("State") == "paused" or restarts_nothing
             return
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         had, gets = self.version_ids(ids(before)), self.version_ids(ids(after))
         assert len({versions[i].secret for i in gets}) == len(gets), after
         old, new = ([r["File"] for r in secrets_of(s["TaskTemplate"])] for s in (before, after))
@@ -121,7 +121,9 @@ class Promises(CrashLoops):
         if self.alone and is_limited:
             self.not_too_many_are_in_flight(service_id, had, gets)
         self.a_service_is_moved(service_id, had, gets)
-        history = frozenset(task["ID"] for task in self.swarm.tasks([service_id]) if ended(task))
+        history = frozenset(
+            task["ID"] for task in self.swarm.tasks([service_id]) if has_finished(task)
+        )
         self.in_flight.pop(service_id, None)
         if gets - had and is_limited:
             self.in_flight[service_id] = Update(
@@ -164,7 +166,7 @@ class Promises(CrashLoops):
         return any(map(self.swarm.has_failed, self.swarm.tasks([service_id])))
 
     def _is_rollback(self, service_id: str, before: frozenset[str], after: frozenset[str]) -> bool:
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         left = {versions[i].secret: versions[i].order for i in before - after if i in versions}
         if any(versions[i].order < left.get(versions[i].secret, ()) for i in after - before):
             return True
@@ -174,15 +176,15 @@ class Promises(CrashLoops):
         """Return whether an update replaces a lost or leaked value, or is a try in an outage."""
         if self._fails_in_every_slot(service_id):
             return True
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         for left in map(versions.get, before - after):
             if left is None or left.removed or left.declared_unused or self.has_ended(left):
                 return True
-            if left.leased and (left.leased.over or left.leased.at_once):
+            if left.leased and (left.leased.is_retiring_or_invalid or left.leased.at_once):
                 return True
         for new in (versions[i] for i in after - before):
-            own = self.look().mirrors_of("default", new.secret)
-            had_it = any(version.good or version.rolled(service_id) for version in own)
+            own = self.look().versions_of("default", new.secret)
+            had_it = any(version.good or version.finished_rollout_to(service_id) for version in own)
             is_missing = had_it and before.isdisjoint(version.id for version in own)
             if is_missing or (new.has_failed and self._has_failed_tasks(service_id)):
                 return True
@@ -190,7 +192,7 @@ class Promises(CrashLoops):
 
     def _fails_in_every_slot(self, service_id: str) -> bool:
         """Return whether no task is healthy, although one may be between two crashes."""
-        starts = (moment(task["UpdatedAt"]) for task in self.running(service_id))
+        starts = (parse_seconds(task["UpdatedAt"]) for task in self.running(service_id))
         if any(self.clock() - start >= QUIET_MINUTE for start in starts):
             return False
         raw = self.swarm.service(service_id)
@@ -240,7 +242,7 @@ class Promises(CrashLoops):
         ):
             return False
         monitor = spec["UpdateConfig"]["Monitor"] / 1e9
-        ages = [now - moment(task["UpdatedAt"]) for task in self.up_to_date(raw)]
+        ages = [now - parse_seconds(task["UpdatedAt"]) for task in self.up_to_date(raw)]
         return sum(age >= monitor for age in ages) < replicas_of(raw)
 
     def up_to_date(self, raw: Json) -> list[Json]:
@@ -273,7 +275,7 @@ class Promises(CrashLoops):
     def crash_loops_run_out(self) -> None:
         """I16: success is due only once a full read shows that no task has failed for a minute."""
         failed = (task for task in self.swarm.tasks() if self.swarm.has_failed(task))
-        latest = max((moment(task["UpdatedAt"]) for task in failed), default=0.0)
+        latest = max((parse_seconds(task["UpdatedAt"]) for task in failed), default=0.0)
         left = latest + QUIET_MINUTE + FULL_READ + LONGEST_PAUSE - self.clock()
         if left > 0:
             self.seconds_pass(int(left))
@@ -294,7 +296,7 @@ class Promises(CrashLoops):
             if f"label {name}" in written:  # one write may remove several
                 written.remove(f"label {name}")
         dropped = state.keys() - self.state_labels().keys()
-        assert all(label.startswith(TROUBLE) for label in dropped), dropped
+        assert all(label.startswith(REFUSED_WRITE) for label in dropped), dropped
         assert self.state_labels().items() <= state.items()
         assert set(written) <= {f"config {state_config_name('default')}"}, written
         assert len(written) <= len(dropped), written

@@ -8,23 +8,23 @@ from dataclasses import fields, replace
 from typing import Any
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.resolve import Asked
-from bridge.decide.next_cycle.cadence import LONGEST_REUSE
-from bridge.decide.next_cycle.remember import remember
-from bridge.decide.reuse.inputs import changed_inputs, changes_everything
-from bridge.decide.reuse.planner import Planner
+from bridge.decide.inputs.resolve import Resolved
+from bridge.decide.next_cycle.cadence import MAX_FULL_DECISION_INTERVAL
+from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
+from bridge.decide.reuse.planner import IncrementalPlanner
 from bridge.decide.reuse.results import SecretResult
-from bridge.decide.services.progress import on_trial
+from bridge.decide.services.progress import candidate_version_ids
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, only_mirrors, without_postponed
 from bridge.model.cycle.world import World
-from bridge.model.swarm.by_version import by_version
-from bridge.model.swarm.links import Group
+from bridge.model.swarm.by_version import with_version_ids
+from bridge.model.swarm.links import LinkedObjects
 from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.observe.swarm.by_group import DerivedView
-from bridge.observe.swarm.cache import WHOLE
+from bridge.observe.swarm.cache import FULL_READ_INTERVAL
+from bridge.observe.swarm.derived_view import DerivedView
 
 Fail = Callable[[Exception], None]
 
@@ -33,7 +33,7 @@ REUSED: Counter[str] = Counter()
 many decisions about some services of a secret were kept (``shared``) or not (``disturbed``)."""
 
 
-class CheckedPlanner(Planner):
+class CheckedPlanner(IncrementalPlanner):
     """A planner that reports each plan and memory which differs from the full one."""
 
     def __init__(self, fail: Fail) -> None:
@@ -42,48 +42,63 @@ class CheckedPlanner(Planner):
         self._took_a_shortcut = self._left_services_out = False
 
     def decide(
-        self, resolved: Asked, world: World, memory: Memory, now: float, *, postpones: bool = False
+        self,
+        resolved: Resolved,
+        world: World,
+        memory: Memory,
+        now: float,
+        *,
+        postpones: bool = False,
     ) -> Plan:
         self._left_services_out = False
         plan = super().decide(resolved, world, memory, now, postpones=postpones)
-        is_part = self.decided < len(resolved.desired.secrets) or self._left_services_out
+        is_part = self.decided_count < len(resolved.desired.secrets) or self._left_services_out
         self._took_a_shortcut = is_part
-        REUSED["none" if not is_part else "some" if self.decided else "all"] += 1
+        REUSED["none" if not is_part else "some" if self.decided_count else "all"] += 1
         if is_part:
             self._compare_plans(plan, decide(resolved, world, memory, now), world, postpones)
         return plan
 
-    def remember(
-        self, resolved: Asked, memory: Memory, world: World, outcomes: Iterable[Outcome], now: float
+    def next_memory(
+        self,
+        resolved: Resolved,
+        memory: Memory,
+        world: World,
+        outcomes: Iterable[Outcome],
+        now: float,
     ) -> Memory:
         outcomes = tuple(outcomes)
-        result = super().remember(resolved, memory, world, outcomes, now)
+        result = super().next_memory(resolved, memory, world, outcomes, now)
         if self._took_a_shortcut:
-            full = remember(resolved, memory, world, outcomes, now)
+            full = next_memory(resolved, memory, world, outcomes, now)
             ours, theirs = (_comparable_memory(m, world, now) for m in (result, full))
             _compare("memory", ours, theirs, self._fail)
-        if self.decided and not self._plan.chains:
+        if self.decided_count and not self._plan.chains:
             self._holds_until_its_deadline(resolved, world, result, now)
         return result
 
-    def _complete_shared(self, results: dict[str, SecretResult], group: Group) -> list[str]:
-        disturbed = super()._complete_shared(results, group)
+    def _complete_shared_results(
+        self, results: dict[str, SecretResult], group: LinkedObjects
+    ) -> list[str]:
+        disturbed = super()._complete_shared_results(results, group)
         if group.shared_secrets:
             REUSED["disturbed" if disturbed else "shared"] += 1
             self._left_services_out = True
         return disturbed
 
     def _holds_until_its_deadline(
-        self, resolved: Asked, world: World, memory: Memory, now: float
+        self, resolved: Resolved, world: World, memory: Memory, now: float
     ) -> None:
         """Check the plan that would be reused at the last moment, if nothing changed until then."""
         results = (*self._results.values(), *self._times.values())
         deadline = min((result.valid_until for result in results), default=now)
-        later = min(deadline - 0.001, now + LONGEST_REUSE + WHOLE)
+        later = min(deadline - 0.001, now + MAX_FULL_DECISION_INTERVAL + FULL_READ_INTERVAL)
         if self._inputs is None or later <= now:
             return
         inputs = replace(self._inputs, memory=memory, now=later)
-        if changes_everything(self._inputs, inputs) or any(changed_inputs(self._inputs, inputs)):
+        if needs_full_decision(self._inputs, inputs) or any(
+            changed_input_keys(self._inputs, inputs)
+        ):
             return
         if not any(self._due_keys(self._inputs, inputs, postpones=False)):
             REUSED["later"] += 1
@@ -101,11 +116,11 @@ class CheckedView(DerivedView):
         super().__init__()
         self._fail = fail
 
-    def follow(self, read: SwarmView, rollout: Rollout) -> tuple[set[str], SwarmView]:
+    def update(self, read: SwarmView, rollout: Rollout) -> tuple[set[str], SwarmView]:
         is_new = read is not self._read
-        result = super().follow(read, rollout)
+        result = super().update(read, rollout)
         if is_new:
-            full = with_kinds(by_version(read), rollout)
+            full = with_kinds(with_version_ids(read), rollout)
             _compare("view", _comparable_view(self.view), _comparable_view(full), self._fail)
         return result
 
@@ -132,7 +147,7 @@ def _comparable_plan(plan: Plan, world: World, *, postpones: bool) -> dict[str, 
     # Without a version on trial nothing bakes, and the time is counted anew in each cycle.
     values["rollouts"] = {
         name: status
-        if on_trial(world.swarm.service_by_name[name], world.swarm, "default")
+        if candidate_version_ids(world.swarm.service_by_name[name], world.swarm, "default")
         else replace(status, baked_at=status.baked_at is not None)
         for name, status in plan.rollouts.items()
     }
@@ -159,7 +174,9 @@ def _comparable_memory(memory: Memory, world: World, now: float) -> dict[str, An
 def _comparable_view(view: SwarmView) -> dict[str, Any]:
     """Return a view's fields. ``needed_files`` matters only for versions with several files."""
     values = _fields_of(view)
-    values["mirrors"] = view.mirrors
-    files = {file.id for v in view.mirrors if v.file for file in v.files.values()}
-    values["needed_files"] = view.needed_files & files.union(stray.id for stray in view.strays)
+    values["mirrors"] = view.versions
+    files = {file.id for v in view.versions if v.file for file in v.files.values()}
+    values["needed_files"] = view.needed_files & files.union(
+        stray.id for stray in view.orphaned_parts
+    )
     return values

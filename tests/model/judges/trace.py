@@ -9,7 +9,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import ALIAS_OF
 from tests.model.harness.status import Status
@@ -69,7 +69,7 @@ class Frame:
         named = {self.aliases.get(name, name) for name in self.specs[service]}
         return self.works(service) and named.issuperset(versions)
 
-    def marks(self, version: str) -> set[By]:
+    def marks(self, version: str) -> set[QuarantineCause]:
         """Return the causes of a version's quarantines."""
         if version not in self.versions:
             return set()
@@ -138,7 +138,7 @@ class Trace:
         model = self._model
         services = {raw["Spec"]["Name"]: raw for raw in model.swarm.services()}
         secrets = model.swarm.stored_secrets()
-        versions = model.look().mirror_by_id
+        versions = model.look().version_by_id
         generations = [version for version in versions.values() if version.leased]
         valid = {version.docker_name for version in generations if model.is_valid(version)}
         aliases = {}

@@ -5,8 +5,8 @@ from __future__ import annotations
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import is_part, read_parts
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
-from bridge.model.stored.requests import WISH, Do, OperatorRequest
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
+from bridge.model.stored.requests import REQUEST_PREFIX, OperatorRequest, RequestCommand
 from bridge.model.versions.labels import ROLL
 from tests.model.judges.ledger import Fate, File, Write
 from tests.model.judges.promises import ids
@@ -27,7 +27,7 @@ class Withdrawals(Machine):
         self._known_fates: dict[Write, Fate] = {}
         self._retired: set[Write] = set()
         self._picked: dict[Write, Fate] = {}
-        self._verdicts: dict[tuple[str, str], By] = {}
+        self._verdicts: dict[tuple[str, str], QuarantineCause] = {}
         self._marked_before: set[Write] = set()
 
     # --- deletions, retirements, failures and requests -------------------------------------------
@@ -60,7 +60,7 @@ class Withdrawals(Machine):
         self.ledger.update()
         for write in self.ledger.marked_unused - self._marked_before:
             self._retired.add(write)
-            if not self._is_requested(Do.ROLLBACK, write.path):
+            if not self._is_requested(RequestCommand.ROLLBACK, write.path):
                 self._picked.pop(write, None)
         self._marked_before = set(self.ledger.marked_unused)
         in_specs = self.ledger.in_specs()
@@ -71,39 +71,41 @@ class Withdrawals(Machine):
 
     def _follow_failures(self) -> None:
         """A verdict is remembered here, since its label may go with its service."""
-        retried = [path for path in ("db", "key") if self._is_requested(Do.RETRY, path)]
-        resumed = [path for path in ("db", "key") if self._is_requested(Do.RESUME, path)]
+        retried = [path for path in ("db", "key") if self._is_requested(RequestCommand.RETRY, path)]
+        resumed = [
+            path for path in ("db", "key") if self._is_requested(RequestCommand.RESUME, path)
+        ]
         for secret_id, labels in self.ledger.labels.items():
             if is_part(labels):
                 continue  # the first file has the marks of all
             files = {secret_id, *(part.id for part in read_parts(labels).values())}
             path = self.ledger.files[secret_id].write.path
             # `resume` undoes an operator's rollback from a version, even from one that had failed.
-            general = labels.get(aside_label())
-            is_rolled_back = general and Quarantine.read(general).by == By.OPERATOR
+            general = labels.get(quarantine_label_name())
+            is_rolled_back = general and Quarantine.read(general).by == QuarantineCause.OPERATOR
             if path in retried or (path in resumed and is_rolled_back):
                 self._verdicts = {k: by for k, by in self._verdicts.items() if k[1] not in files}
                 continue
             for service_id in self.ledger.specs:
-                mark = labels.get(aside_label(service_id))
+                mark = labels.get(quarantine_label_name(service_id))
                 for key in ((service_id, file_id) for file_id in files):
                     if mark:
                         # A failure may turn out to be the service's own fault.
                         self._verdicts[key] = Quarantine.read(mark).by
-                    elif self._verdicts.get(key) == By.SUSPECT:
+                    elif self._verdicts.get(key) == QuarantineCause.SUSPECT:
                         del self._verdicts[key]  # it has passed its try
                     elif _has_baked(labels, service_id):
                         self._verdicts.pop(key, None)  # it could not leave, and has recovered
 
-    def _is_requested(self, command: Do, path: str) -> bool:
-        label = self.state_labels().get(WISH + path)
+    def _is_requested(self, command: RequestCommand, path: str) -> bool:
+        label = self.state_labels().get(REQUEST_PREFIX + path)
         request = OperatorRequest.read(label) if label else None
         return bool(request and request.do == command and not request.refused)
 
     def a_rollback_is_requested(self, name: str, *, by_name: bool) -> None:
         request = self.look().wishes[name]
         self.ledger.update()
-        for version in self.look().mirrors_of("default", name):
+        for version in self.look().versions_of("default", name):
             if version.docker_name == request.secret:
                 write = self.ledger.files[version.id].write
                 fate = self.ledger.fate(write)
@@ -175,6 +177,6 @@ class Withdrawals(Machine):
         if secret_id in self.version_ids(started):
             return  # it returns to that version; I11 checks whether it may
         for (other, file_id), by in self._verdicts.items():
-            is_orphan = by == By.SUSPECT and other not in self.ledger.specs
-            has_failed = file_id == secret_id and (by == By.FAILURE or is_orphan)
+            is_orphan = by == QuarantineCause.SUSPECT and other not in self.ledger.specs
+            has_failed = file_id == secret_id and (by == QuarantineCause.FAILURE or is_orphan)
             assert not has_failed, f"{update}, which has failed"

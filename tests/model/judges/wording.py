@@ -25,10 +25,12 @@ def no_advised_key_is_set(desired, world, plan):
     services = world.swarm.service_by_name
     for condition in plan.conditions:
         secret = secrets.get(condition.name)
-        causes = {condition.innermost, *(service.reason for service in condition.services)}
+        causes = {condition.root_reason, *(service.reason for service in condition.services)}
         for cause in causes - {Reason.UP_TO_DATE} if secret else ():
             text = next_step(condition, cause=cause)
             assert not (secret.aliases and "`alias: true`" in text), text
             assert not (secret.lease.rotate_every and "`lease.rotate_every`" in text), text
-            assert all(services[name].declared != kind for name, kind in _KIND.findall(text)), text
+            assert all(
+                services[name].configured_kind != kind for name, kind in _KIND.findall(text)
+            ), text
             assert not any(services[name].scales_to_zero for name in _SCALED.findall(text)), text

@@ -6,9 +6,9 @@ import re
 import shlex
 
 from bridge.model.cycle.conditions import Condition
-from bridge.operate.requests import Operator, WishRefused
-from bridge.report.status.messages import words_of
-from bridge.report.status.pending import with_who_begins
+from bridge.operate.requests import Operator, RequestRefused
+from bridge.report.status.messages import message_and_step_lines
+from bridge.report.status.pending import with_unstarted_changes
 from tests.model.harness.runs import step
 from tests.model.judges.promises import Promises
 
@@ -40,11 +40,11 @@ class TakesAdvice(Promises):
         plan = self.cycle()
         if plan.chains:
             return
-        shown = with_who_begins(plan, self.look().wishes, "manager")
+        shown = with_unstarted_changes(plan, self.look().wishes, "manager")
         advised = [
             (condition, command, text)
             for condition in shown.conditions
-            for text in ["\n".join(words_of(condition, holds=plan.holds))]
+            for text in ["\n".join(message_and_step_lines(condition, holds=plan.holds))]
             for command in dict.fromkeys(_COMMAND.findall(text))
             if not command.endswith("--to N")
         ]
@@ -84,7 +84,7 @@ class TakesAdvice(Promises):
                 operator.approve(name, "", all_waves=waves, outside_windows=windows)
             else:
                 getattr(operator, do)(name, "")
-        except WishRefused as error:
+        except RequestRefused as error:
             raise AssertionError(f"`{command}` is refused: {error}\n{text}") from None
         self.advice_taken.append(command)
         self.an_advised_command_is_accepted(words)
@@ -94,7 +94,7 @@ class TakesAdvice(Promises):
         view = self.look()
         versions = [
             (version.id, version.asides, version.blocks, version.records, version.allowed)
-            for version in view.mirrors_of("default", name)
+            for version in view.versions_of("default", name)
         ]
         assert self.plan
         holds = {hold.reason for hold in self.plan.holds if hold.secret == name}

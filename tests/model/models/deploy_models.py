@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.versions.labels import ALIAS_OF
 from tests.model.harness.runs import step
 from tests.model.judges.promises import held_by, ids
@@ -38,8 +38,11 @@ class KvStack(Stack):
         """A version that failed has had a task that failed, or that a node or image kept down."""
         if self.swarm_was_impaired:
             return
-        for version in self.look().mirrors:
-            if any(mark.by in (By.FAILURE, By.SUSPECT) for mark in version.asides.values()):
+        for version in self.look().versions:
+            if any(
+                mark.by in (QuarantineCause.FAILURE, QuarantineCause.SUSPECT)
+                for mark in version.asides.values()
+            ):
                 files = {file.id for file in version.files.values()} | version.unchanged
                 failed = self.failed_versions | self.version_ids(self.failed)
                 assert files & failed, f"{version.docker_name} is blamed"
@@ -61,7 +64,7 @@ class KvStack(Stack):
         (configured,) = (
             candidate for candidate in self.desired.secrets if candidate.name == secret
         )
-        versions = self.look().mirrors_of("default", secret)
+        versions = self.look().versions_of("default", secret)
         is_paused = bool({"", secret} & self.look().pauses.keys())
         if is_paused and len(versions) > 1 and not any(version.good for version in versions):
             return False  # a deploy would take an unproven version past the pause
@@ -97,7 +100,7 @@ class KvStack(Stack):
         raw = self.swarm.service(self.ids[service])
         if raw.get("UpdateStatus", {}).get("State") != "paused":
             return False
-        newest = {version.id for version in self.look().mirrors_of("default", secret)[:1]}
+        newest = {version.id for version in self.look().versions_of("default", secret)[:1]}
         named_aliases = ids(raw["Spec"]) & {alias["ID"] for alias in self.aliases().values()}
         return bool(newest & self.version_ids(named_aliases))
 
@@ -197,18 +200,18 @@ class LeasedDeploys(Stack, LeasedModel):
     def a_deploy_begins(self):
         for name in LEASED:
             for version_id in self.versions_in_aliases(name):
-                leased = self.look().mirror_by_id[version_id].leased
+                leased = self.look().version_by_id[version_id].leased
                 retired = leased.retiring and leased.at_once != "first"
-                assert not retired or not self.is_valid(self.look().mirror_by_id[version_id]), (
+                assert not retired or not self.is_valid(self.look().version_by_id[version_id]), (
                     f"the alias of {name} has a retired credential"
                 )
 
     def is_unfit(self, version):
-        generation = self.former.swarm.mirror_by_id[version["ID"]]
+        generation = self.former.swarm.version_by_id[version["ID"]]
         has_ended = generation.leased and not self.is_valid(generation)
         return (
             has_ended
-            or bool(generation.leased and generation.leased.over)
+            or bool(generation.leased and generation.leased.is_retiring_or_invalid)
             or super().is_unfit(version)
         )
 
@@ -239,7 +242,7 @@ class LeasedDeploys(Stack, LeasedModel):
     def a_rotation_ends_in_a_loop(self, every):
         self.every = 15 if self.desired.verify else every
         failed = self.failed_deploys
-        former = [self.look().mirrors_of("default", name)[0] for name in LEASED]
+        former = [self.look().versions_of("default", name)[0] for name in LEASED]
         for name in LEASED:
             self.rotate(name, "", "")
         for _ in range(LONGEST_ROTATION):

@@ -13,7 +13,7 @@ from tests.model.judges.withdrawals import Withdrawals
 from tests.model.models.kv_model import Model
 from tests.model.models.machine import CANARY, Machine
 from tests.support.fakes import LATE, POISON
-from tests.support.fakes.cluster import ended
+from tests.support.fakes.cluster import has_finished
 from tests.support.fakes.store import replicas_of, secrets_of
 
 FILES = {"a": {"u": "user", "p": "password"}, "b": {"p": "password"}}
@@ -84,12 +84,12 @@ class Files(Claims, Withdrawals):
     def the_bridge_has_written(self):
         """No spec or task has a replaced file of a version that this cycle marked as unused."""
         used = frozenset().union(*(ids(raw["Spec"]) for raw in self.swarm.services()))
-        used = used.union(*(held_by(task) for task in self.swarm.tasks() if not ended(task)))
+        used = used.union(*(held_by(task) for task in self.swarm.tasks() if not has_finished(task)))
         for action, *_ in self.plan.chains if self.alone else ():
             if UNUSED in getattr(action, "put", ()):
                 view = self.former.swarm
-                newest = view.mirrors_of("default", action.secret)[0]
-                for name, file in view.mirror_by_id[action.secret_id].files.items():
+                newest = view.versions_of("default", action.secret)[0]
+                for name, file in view.version_by_id[action.secret_id].files.items():
                     if file.id in used:
                         current = self.swarm.value(newest.files[name].id)
                         assert self.swarm.value(file.id) == current, action
@@ -114,7 +114,7 @@ class Files(Claims, Withdrawals):
         tried = {
             name
             for name in self.fields
-            for newest in self.look().mirrors_of("default", name)[:1]
+            for newest in self.look().versions_of("default", name)[:1]
             if self.version_ids(self.failed)
             & {*newest.unchanged, *(file.id for file in newest.files.values())}
         }
@@ -145,7 +145,7 @@ class Files(Claims, Withdrawals):
         self.all_is_current()
         assert (specs() == before) == (self.desired.rollout.skips_unchanged or not before)
         self.idle_cycles_write_nothing(10)
-        assert not self.look().strays
+        assert not self.look().orphaned_parts
 
     def a_leak_is_cleared_up(self):
         """I15: the password alone is rotated, and its former version destroyed."""

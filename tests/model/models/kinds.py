@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, replace
 
-from bridge.model.advice.words import in_words
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
-from bridge.model.swarm.service import CRONJOB, STACK
+from bridge.model.stored.marks import QuarantineCause
+from bridge.model.swarm.service import CRONJOB_LABEL, STACK_LABEL
 from tests.model.harness.runs import EITHER, step, tuples
 from tests.model.judges.promises import Promises, Update, held_by, ids
 from tests.model.models.deploy_models import KvStack, LeasedDeploys
@@ -17,7 +17,7 @@ from tests.model.models.kv_model import Model
 from tests.model.models.machine import Machine
 from tests.model.models.stack import LONGEST_ROTATION, Stack
 from tests.support.fakes import Json
-from tests.support.fakes.cluster import ended
+from tests.support.fakes.cluster import has_finished
 from tests.support.fakes.store import count_of, forced, replicas_of, secrets_of, with_count
 
 _NANO = 10**9
@@ -42,7 +42,9 @@ class Form:
 
     @property
     def labels(self) -> dict[str, str]:
-        return {STACK: "shop"} | ({CRONJOB: "true"} if self.starter == "swarm-cronjob" else {})
+        return {STACK_LABEL: "shop"} | (
+            {CRONJOB_LABEL: "true"} if self.starter == "swarm-cronjob" else {}
+        )
 
     @property
     def restart_policy(self) -> Json:
@@ -199,7 +201,9 @@ class Exiting(Promises):
     def unfinished_tasks_of_a(self) -> list[Json]:
         """Return the tasks that Swarm still wants to run."""
         tasks = self.swarm.tasks([self.ids["a"]])
-        return [t for t in tasks if not ended(t) and t["DesiredState"] in ("running", "complete")]
+        return [
+            t for t in tasks if not has_finished(t) and t["DesiredState"] in ("running", "complete")
+        ]
 
     # --- what counts as a task of `a` ------------------------------------------------------------
 
@@ -245,7 +249,7 @@ class ExitingInAStack(Stack, Exiting):
         """A deploy has stopped a worker's run on the version, and all servers have run it."""
         if version_id not in self.cut_short:
             return False
-        secret = self.look().mirror_by_id[version_id].secret
+        secret = self.look().version_by_id[version_id].secret
         configured = self.entries()[secret]
         started = {
             service for service, id_ in self.swarm.started if version_id in self.version_ids([id_])
@@ -358,7 +362,7 @@ class Kinds(Exiting, Model):
         super().a_service_is_moved(service_id, before, after)
         if not self.is_blameless or self.swarm.failed or not self.alone:
             return
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         left = {versions[i].secret: versions[i] for i in before - after}
         for version in (versions[i] for i in after - before):
             former = left.get(version.secret)
@@ -367,9 +371,13 @@ class Kinds(Exiting, Model):
 
     def the_bridge_has_written(self) -> None:
         super().the_bridge_has_written()
-        for version in self.look().mirrors if self.is_blameless else ():
+        for version in self.look().versions if self.is_blameless else ():
             mark = version.asides.get(self.ids["a"])
-            if mark and mark.by in (By.FAILURE, By.SUSPECT, By.SERVICE):
+            if mark and mark.by in (
+                QuarantineCause.FAILURE,
+                QuarantineCause.SUSPECT,
+                QuarantineCause.SERVICE,
+            ):
                 assert self.swarm.failed, f"{version.docker_name} has {mark}, and no task failed"
 
     def lacks_tasks(self, raw: Json) -> bool:
@@ -438,7 +446,7 @@ class Kinds(Exiting, Model):
         assert not self.is_reported_synced("db")
         for hold in self.plan.holds:
             if hold.reason == Reason.WOULD_RERUN:
-                assert "on_finished_job" in in_words(hold.steps), hold
+                assert "on_finished_job" in format_steps(hold.steps), hold
 
 
 class KindDeploys(KvStack, ExitingInAStack, Kinds):
@@ -526,7 +534,7 @@ class LeasedKinds(ExitingInAStack, LeasedDeploys):
             self.scale_a(0)
         self.services_recover()
         self.holds_end()
-        former = self.look().mirrors_of("default", "db")
+        former = self.look().versions_of("default", "db")
         self.db_is_rotated()
         self.seconds_pass(LONGEST_ROTATION, rest=30)
         if any(map(self.is_valid, former)) and self._awaits_its_first_run():

@@ -6,10 +6,10 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import wave_of
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import LONGEST_WORK, is_being_updated
@@ -36,7 +36,7 @@ class Model(Claims, Withdrawals):
         super().a_plan_is_made(world, plan)
         self.baked |= {
             (service_id, version.id)
-            for version in world.swarm.mirrors
+            for version in world.swarm.versions
             for service_id, record in version.records.items()
             if record.done and not record.untried
         }
@@ -63,7 +63,7 @@ class Model(Claims, Withdrawals):
         A service may also roll back to a version that it had, if that failed only on other services
         (``on_failure: all``), or while the service was failing by itself.
         """
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         for begun in after - before:
             version = versions.get(begun)
             if version is None or self.returns_from_a_failed_rollback(service_id, version):
@@ -76,21 +76,26 @@ class Model(Claims, Withdrawals):
             ]
             is_rollback = any(version.order < left.order for left in newer)
             records = (left.open_record(service_id) for left in newer)
-            had = any(record and begun in record.before_ids for record in records)
+            had = any(record and begun in record.baseline_ids for record in records)
             service_at_fault = (
-                own and own.by == By.SERVICE and is_rollback and (version.good or had)
+                own and own.by == QuarantineCause.SERVICE and is_rollback and (version.good or had)
             )
-            assert own is None or own.by == By.SUSPECT or service_at_fault, (own, service_id)
+            assert own is None or own.by == QuarantineCause.SUSPECT or service_at_fault, (
+                own,
+                service_id,
+            )
             is_alone = len(after - before) == 1 or self.has_failed_on_all(
                 service_id, before - after
             )
             assert own is None or service_at_fault or is_alone or self.is_down(service_id)
-            assert everywhere is None or (is_rollback and everywhere.by == By.FAILURE), everywhere
+            assert everywhere is None or (
+                is_rollback and everywhere.by == QuarantineCause.FAILURE
+            ), everywhere
 
     def is_down(self, service_id: str) -> bool:
         """Return whether no task has stayed up on the present spec, and one has failed on it."""
         raw = self.swarm.service(service_id)
-        starts = [moment(task["UpdatedAt"]) for task in self.up_to_date(raw)]
+        starts = [parse_seconds(task["UpdatedAt"]) for task in self.up_to_date(raw)]
         has_steady_task = any(self.clock() - start >= QUIET_MINUTE for start in starts)
         return not has_steady_task and service_id in self.ledger.crashing()
 
@@ -99,24 +104,28 @@ class Model(Claims, Withdrawals):
         baked = {version_id for _, version_id in self.baked}
         return all(
             version and (version.is_quarantined_for(service_id) or version.id not in baked)
-            for version in map(self.look().mirror_by_id.get, version_ids)
+            for version in map(self.look().version_by_id.get, version_ids)
         )
 
     def returns_from_a_failed_rollback(self, service_id: str, version: SecretVersion) -> bool:
         """Return whether it baked on a version that an operator left for an older, failed one."""
         everywhere = version.asides.get("")
-        if everywhere is None or everywhere.by != By.OPERATOR or service_id in version.asides:
+        if (
+            everywhere is None
+            or everywhere.by != QuarantineCause.OPERATOR
+            or service_id in version.asides
+        ):
             return False
-        own = self.look().mirrors_of("default", version.secret)
-        marks = (other.aside_for(service_id) for other in own if other.order < version.order)
-        failed = any(mark and mark.by in FAILURES for mark in marks)
+        own = self.look().versions_of("default", version.secret)
+        marks = (other.quarantine_for(service_id) for other in own if other.order < version.order)
+        failed = any(mark and mark.by in FAILURE_CAUSES for mark in marks)
         return failed and (service_id, version.id) in self.baked
 
     def no_file_goes_away(
         self, service_id: str, before: frozenset[str], after: frozenset[str]
     ) -> None:
         """I3: a service loses no file, unless the rollout of its first version added that."""
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         names = {versions[i].secret for i in after if i in versions}
         self.kept |= {
             (service_id, versions[i].secret) for i in before if self.is_held(i, service_id)
@@ -126,7 +135,7 @@ class Model(Claims, Withdrawals):
 
     def is_held(self, secret_id: str, service_id: str) -> bool:
         """Return whether a service has proven a version, or had it from its stack."""
-        version = self.look().mirror_by_id.get(secret_id)
+        version = self.look().version_by_id.get(secret_id)
         return version is not None and not version.unproven_record(service_id)
 
     def earlier_waves_have_the_version(
@@ -135,13 +144,13 @@ class Model(Claims, Withdrawals):
         """No service gets an unproven version before all services of earlier waves have it."""
         view, waves = self.look(), self.desired.rollout.waves
         own = wave_of(view.service_by_id[service_id].name, waves)
-        for version in (view.mirror_by_id[i] for i in after - before if i in view.mirror_by_id):
-            left = [view.mirror_by_id[i] for i in before if i in view.mirror_by_id]
+        for version in (view.version_by_id[i] for i in after - before if i in view.version_by_id):
+            left = [view.version_by_id[i] for i in before if i in view.version_by_id]
             is_rollback = any(m.secret == version.secret and version.order < m.order for m in left)
             # This cycle may have replaced a record since, to roll that service to it again.
             assert self.former
-            observed = self.former.swarm.mirror_by_id[version.id]
-            if version.good or is_rollback or observed.rolled(service_id):
+            observed = self.former.swarm.version_by_id[version.id]
+            if version.good or is_rollback or observed.finished_rollout_to(service_id):
                 continue
             is_another_try = observed.failed or service_id in observed.asides
             if is_another_try and self.has_not_recovered(service_id):
@@ -151,13 +160,15 @@ class Model(Claims, Withdrawals):
                     continue  # the bridge never runs it, so it proves nothing
                 if version.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
                     has_baked = version.id in other.secret_ids and not version.open_record(other.id)
-                    rolled = version.rolled(other.id) or observed.rolled(other.id)
+                    rolled = version.finished_rollout_to(other.id) or observed.finished_rollout_to(
+                        other.id
+                    )
                     has_passed = has_baked or rolled or self.lacks_only_a_run(other.id, version.id)
                     assert has_passed, (service_id, other.name, version)
 
     def has_not_recovered(self, service_id: str) -> bool:
         """Return whether a task has failed with the present secrets, and none has stayed up."""
-        starts = (moment(task["UpdatedAt"]) for task in self.running(service_id))
+        starts = (parse_seconds(task["UpdatedAt"]) for task in self.running(service_id))
         if any(self.clock() - start >= QUIET_MINUTE for start in starts):
             return False
         failed = filter(self.swarm.has_failed, self.swarm.tasks([service_id]))
@@ -171,10 +182,10 @@ class Model(Claims, Withdrawals):
         """The newest version outside quarantine stays for each service, even a removed one."""
         super().a_version_is_removed(secret_id)
         view = self.look()
-        version = view.mirror_by_id[secret_id]
-        own = view.mirrors_of("default", version.secret)
+        version = view.version_by_id[secret_id]
+        own = view.versions_of("default", version.secret)
         for service_id in ("", *self.ids.values()):
-            usable = next((other for other in own if not other.aside_for(service_id)), None)
+            usable = next((other for other in own if not other.quarantine_for(service_id)), None)
             assert usable != version, (version, service_id)
 
     def started(self) -> set[tuple[str, str]]:
@@ -191,16 +202,20 @@ class Model(Claims, Withdrawals):
 
     def nothing_is_blamed_that_never_started(self) -> None:
         """A version is blamed for a failure only if a process was started with it."""
-        for version in self.look().mirrors:
+        for version in self.look().versions:
             for service_id, mark in version.asides.items():
-                if mark.by in (By.FAILURE, By.SUSPECT, By.SERVICE):
+                if mark.by in (
+                    QuarantineCause.FAILURE,
+                    QuarantineCause.SUSPECT,
+                    QuarantineCause.SERVICE,
+                ):
                     started = {s for s, secret in self.started() if secret == version.id}
                     assert started & ({service_id} if service_id else started), (version, mark)
 
     def nothing_is_good_that_no_task_has_run(self) -> None:
         """Services that are scaled to 0 prove nothing."""
         started = {secret for _, secret in self.started()}
-        assert all(m.id in started for m in self.look().mirrors if m.good)
+        assert all(m.id in started for m in self.look().versions if m.good)
 
     # --- teardown --------------------------------------------------------------------------------
 
@@ -221,23 +236,23 @@ class Model(Claims, Withdrawals):
         kept = [*self.swarm.secrets(), self.swarm.config(state_config_name("default"))]
         assert CANARY not in self.said.getvalue() + repr(kept) + repr(self.plan)  # I6
         self.nothing_is_kept_of_services_that_are_gone()
-        for version in view.mirrors:
+        for version in view.versions:
             has_run = any(secret == version.id for _, secret in self.started())
             assert bool(version.good) == has_run or version != _newest(view, version.secret), (
                 version
             )
         rollback_targets = frozenset[str]().union(*(s.previous or () for s in view.services))
         # A service without tasks may still roll back to its previous version.
-        untried = (version.untried(s) for version in view.mirrors for s in version.records)
+        untried = (version.untried_record(s) for version in view.versions for s in version.records)
         rollback_targets = rollback_targets.union(
-            *(record.before_ids for record in untried if record)
+            *(record.baseline_ids for record in untried if record)
         )
         # So may a service that is deployed later, to the newest good one.
         for path in ("db", "key"):
-            good = [version.id for version in view.mirrors_of("default", path) if version.good]
+            good = [version.id for version in view.versions_of("default", path) if version.good]
             rollback_targets = rollback_targets.union(good[:1] if _is_untried(view, path) else ())
         # A resynced version counts once. Quarantined, failed and deleted ones are kept in addition.
-        unmarked = (m for m in view.mirrors if not (m.asides or m.has_failed or m.deletion))
+        unmarked = (m for m in view.versions if not (m.asides or m.has_failed or m.deletion))
         sound = (m for m in unmarked if m.id not in rollback_targets)
         kept_for = {(m.secret, m.identity) for m in sound}
         left = [secret for secret, _ in kept_for]
@@ -293,7 +308,7 @@ class Model(Claims, Withdrawals):
     def left_without_cause(self) -> list[tuple[str, str]]:
         """Return those of ``left_behind`` that no failure on the current value explains."""
         failed = self.version_ids(self.failed)
-        tried = [self.swarm.value(m.id) for m in self.look().mirrors if m.id in failed]
+        tried = [self.swarm.value(m.id) for m in self.look().versions if m.id in failed]
         return [
             (service, name)
             for service, name in self.left_behind()
@@ -320,4 +335,4 @@ def _is_untried(view: SwarmView, secret: str) -> bool:
 
 
 def _newest(view: SwarmView, name: str) -> SecretVersion:
-    return max((m for m in view.mirrors if m.secret == name), key=lambda m: m.order)
+    return max((m for m in view.versions if m.secret == name), key=lambda m: m.order)

@@ -25,7 +25,7 @@ from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.leased import custody_meta
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.operate.requests import NoSuchSecret, Operator, WishRefused
+from bridge.operate.requests import NoSuchSecret, Operator, RequestRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
@@ -365,7 +365,7 @@ class LeasedMachine(Promises):
     @step(name=NAMES, back=range(2), custody=EITHER)
     def somebody_revokes(self, name: str, back: int, custody: bool) -> None:
         self.troubled(name)
-        own = self.look().mirrors_of("default", name)
+        own = self.look().versions_of("default", name)
         if len(own) > back and own[back].leased:
             leased = own[back].leased
             assert leased
@@ -373,9 +373,9 @@ class LeasedMachine(Promises):
             if not leased.lease:
                 self.vault.statics.rotated(leased.role, "people")
             elif custody:
-                self.leases.token_revoked(leased.accessor)
+                self.leases.revoke_token_as_admin(leased.accessor)
             else:
-                self.leases.revoked(leased.lease)
+                self.leases.revoke_as_admin(leased.lease)
 
     @step(first=NAMES, gap=[0, 0, 2, 8])
     def all_credentials_are_lost(self, first: str, gap: int) -> None:
@@ -395,7 +395,7 @@ class LeasedMachine(Promises):
     @step(name=NAMES, back=range(2))
     def a_user_is_lost(self, name: str, back: int) -> None:
         """The database is restored from an older dump; only a renewal reports that."""
-        own = self.look().mirrors_of("default", name)
+        own = self.look().versions_of("default", name)
         leased = own[back].leased if len(own) > back else None
         if leased and leased.lease:
             self.troubled(name)
@@ -460,7 +460,7 @@ class LeasedMachine(Promises):
                 name, password, username=user, id=issued.lease, accessor=issued.accessor
             )
             return
-        with contextlib.suppress(WishRefused, NoSuchSecret):  # as `--revoke-first` in a pause
+        with contextlib.suppress(RequestRefused, NoSuchSecret):  # as `--revoke-first` in a pause
             self.operator.rotate(name, "", at_once=how == "now", first=how == "first")
 
     @step(
@@ -477,7 +477,7 @@ class LeasedMachine(Promises):
     def wish(self, name: str, do: str) -> None:
         self.troubled(name)
         command: Any = getattr(self.operator, do)
-        with contextlib.suppress(WishRefused, NoSuchSecret):
+        with contextlib.suppress(RequestRefused, NoSuchSecret):
             _ = command(name, None, "") if do == "rollback" else command(name, "")
 
     @step(name=["", *LEASED])
@@ -497,7 +497,7 @@ class LeasedMachine(Promises):
     @step(name=["", *LEASED], all_waves=EITHER, outside_windows=EITHER)
     def approved(self, name: str, all_waves: bool, outside_windows: bool) -> None:
         rollout = self.desired.rollout
-        with contextlib.suppress(WishRefused, NoSuchSecret):
+        with contextlib.suppress(RequestRefused, NoSuchSecret):
             self.operator.approve(
                 name,
                 "",
@@ -518,11 +518,15 @@ class LeasedMachine(Promises):
             self.process("standby").stand_by()
         renewer = self.process("standby" if standby else "first").renewer()
         view = self.look()
-        versions = [v for v in view.mirrors if v.leased and v.leased.lease]
-        retired = [self.credential(v) for v in versions if v.leased and v.leased.over]
+        versions = [v for v in view.versions if v.leased and v.leased.lease]
+        retired = [
+            self.credential(v) for v in versions if v.leased and v.leased.is_retiring_or_invalid
+        ]
         ends_of_retired = [life.ends for life in retired]
-        newest = [own[0] for name in LEASED if (own := view.mirrors_of("default", name))]
-        wanted = view.running_ids | {v.id for v in newest if not v.withdrawn and not v.has_failed}
+        newest = [own[0] for name in LEASED if (own := view.versions_of("default", name))]
+        wanted = view.running_ids | {
+            v.id for v in newest if not v.is_quarantined_for_all and not v.has_failed
+        }
         kept = [v for v in versions if v.id in wanted and self._is_renewable(v)]
         leases_before, swarm_writes = set(self.leases.history), len(self.swarm.writes)
         ended_by_bridge = self._ended_by_bridge()
@@ -556,7 +560,7 @@ class LeasedMachine(Promises):
         if token is None or self.cannot_keep_leases() or not self.leases.has_role(lease.role):
             return False
         has_time = min(lease.ends, token.ends) > self.clock() + 1
-        return self.is_valid(version) and has_time and not version.leased.over
+        return self.is_valid(version) and has_time and not version.leased.is_retiring_or_invalid
 
     def _ended_by_bridge(self) -> set[str]:
         return {life.id for life in self.leases.history.values() if life.by == "bridge"}

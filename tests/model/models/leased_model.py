@@ -10,13 +10,13 @@ from typing import Any
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant, moment
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.labels import ACCESSOR, LEASE
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.verdict import WaitGoal
 from bridge.sources.database.source import DatabaseRole
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.status import Status
@@ -34,7 +34,7 @@ from tests.model.models.leased import (
     TIMEOUT,
 )
 from tests.support.fakes import LATE, POISON
-from tests.support.fakes.cluster import ended
+from tests.support.fakes.cluster import has_finished
 from tests.support.fakes.leases import VALID_AFTER, Lease
 
 LOSS_PAUSES = (0, 0, 0, 30, 60, 120, 180)
@@ -63,7 +63,7 @@ class LeasedModel(Alarms):
     def a_credential_is_revoked(self, life: Lease) -> None:
         """I4: checked before the bridge shortens or revokes a lease, or rotates a static role."""
         view = self.look()
-        version = next((m for m in view.mirrors if m.leased and self.credential(m) is life), None)
+        version = next((m for m in view.versions if m.leased and self.credential(m) is life), None)
         if version is None or life.over:
             return  # nothing in the swarm names it, so nothing can use it
         assert version.leased
@@ -71,10 +71,15 @@ class LeasedModel(Alarms):
             return
         newer = self.newer_than(version)
         assert version.leased.retiring or not version.leased.lease
-        good_for = max((self.clock() - instant(m.good) / 1e9 for m in newer if m.good), default=0.0)
+        good_for = max(
+            (self.clock() - parse_nanoseconds(m.good) / 1e9 for m in newer if m.good), default=0.0
+        )
         absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
         assert version.id not in self.in_use(absent), version
-        failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in version.asides.values())
+        failed = any(
+            mark.by in (QuarantineCause.FAILURE, QuarantineCause.SERVICE)
+            for mark in version.asides.values()
+        )
         if version.leased.at_once:
             return  # it need not wait for a successor
         if version.is_gone:
@@ -84,7 +89,7 @@ class LeasedModel(Alarms):
             assert self._had_successor.get(version.id) or self.has_successor(version), version
 
     def newer_than(self, version: SecretVersion) -> list[SecretVersion]:
-        own = self.look().mirrors_of("default", version.secret)
+        own = self.look().versions_of("default", version.secret)
         return [other for other in own if version.identity < other.identity]
 
     def has_successor(self, version: SecretVersion) -> bool:
@@ -100,7 +105,7 @@ class LeasedModel(Alarms):
         assert unused.leased
         if unused.leased.lease or unused.leased.retiring:
             return False  # no static role, or it is rotated to retire it and not for a generation
-        if any(mark.by == By.OPERATOR for mark in unused.asides.values()):
+        if any(mark.by == QuarantineCause.OPERATOR for mark in unused.asides.values()):
             return True
         in_specs = self.look().services_by_secret
         if any(other.id in in_specs and self.credential(other).over for other in newer):
@@ -116,7 +121,7 @@ class LeasedModel(Alarms):
     def claims_are_true(self, world: World, plan: Plan) -> None:
         """I16: ``Synced``, and exit 0 of ``wait`` for the path of ``rotate_on``."""
         used = self.in_specs_or_tasks(self.silent_nodes())
-        generations = [version for version in self.look().mirrors if version.leased]
+        generations = [version for version in self.look().versions if version.leased]
         dead = [m for m in generations if m.id in used and self.is_long_invalid(m)]
         for version in dead:
             assert not self.is_reported_synced(version.secret), f"Synced on {version.docker_name}"
@@ -124,12 +129,14 @@ class LeasedModel(Alarms):
         request = self.request()
         configured = (m for m in generations if m.secret not in self.removed)
         answering = [m for m in configured if self.is_issued_by_us(m.secret)]
-        former = [m for m in answering if self.credential(m).started < int(moment(request.created))]
+        former = [
+            m for m in answering if self.credential(m).started < int(parse_seconds(request.created))
+        ]
         against_running = [m for m in answering if m in dead or (m in former and m.id in used)]
         against_unused = [version for version in former if self.is_valid(version)]
         if against_running or against_unused:  # else any verdict is true, and costs time
             status = Status(self.desired, world, plan)
-            goal = Goal("kv/go", request, request, until_unused=not against_running)
+            goal = WaitGoal("kv/go", request, request, until_unused=not against_running)
             names = [version.docker_name for version in against_running or against_unused]
             assert not status.is_done(goal), f"`wait` is done in spite of {names}: {goal}"
 
@@ -146,7 +153,9 @@ class LeasedModel(Alarms):
 
     def in_specs_or_tasks(self, absent: Collection[str]) -> set[str]:
         """Return the ids of the versions in specs and unfinished tasks; see ``in_use``."""
-        tasks = (t for t in self.swarm.tasks() if not ended(t) and t.get("NodeID") not in absent)
+        tasks = (
+            t for t in self.swarm.tasks() if not has_finished(t) and t.get("NodeID") not in absent
+        )
         specs = (ids(raw["Spec"]) for raw in self.swarm.services())
         return set(self.version_ids(set[str]().union(*specs, *map(held_by, tasks))))
 
@@ -159,7 +168,7 @@ class LeasedModel(Alarms):
         Args:
             absent: Ids of the nodes whose tasks do not count.
         """
-        gone = {version.id for version in self.look().mirrors if version.is_gone}
+        gone = {version.id for version in self.look().versions if version.is_gone}
         return (self.rollback_targets() - self._retired - gone) | self.in_specs_or_tasks(absent)
 
     @staticmethod
@@ -172,7 +181,7 @@ class LeasedModel(Alarms):
         self, service_id: str, before: frozenset[str], after: frozenset[str]
     ) -> None:
         """No service moves forward to a provisional generation, or moves to a revoked one."""
-        versions = self.look().mirror_by_id
+        versions = self.look().version_by_id
         for version in (versions[i] for i in sorted(after - before)):
             if version.leased is None:
                 continue
@@ -195,10 +204,10 @@ class LeasedModel(Alarms):
         assert not (answer and isinstance(answer.lease, Gone)), version
 
     def the_bridge_has_written(self) -> None:
-        over = {m.id for m in self.look().mirrors if m.leased and m.leased.over}
+        over = {m.id for m in self.look().versions if m.leased and m.leased.is_retiring_or_invalid}
         self._retired |= over - self.rollback_targets()
         for version_id in over - self._had_successor.keys():
-            version = self.look().mirror_by_id[version_id]
+            version = self.look().version_by_id[version_id]
             self._had_successor[version_id] = self.has_successor(version)
         self.retries_stay_below_the_ceiling()
 
@@ -217,13 +226,13 @@ class LeasedModel(Alarms):
             self.requested.discard(name)
             self._newest[name] = newest
         for name, known in self._newest.items():  # it may be removed as its successor is issued
-            self._newest[name] = self.look().mirror_by_id.get(known.id, known)
+            self._newest[name] = self.look().version_by_id.get(known.id, known)
 
     def new_generations(self) -> dict[str, SecretVersion]:
         """Return the generations that were issued since the last check, by secret."""
         issued = {}
         for name in filter(self.is_issued_by_us, LEASED):
-            own, former = self.look().mirrors_of("default", name), self._newest.get(name)
+            own, former = self.look().versions_of("default", name), self._newest.get(name)
             if own and (former is None or own[0].order > former.order):
                 issued[name] = own[0]
         return issued
@@ -233,17 +242,17 @@ class LeasedModel(Alarms):
         former = self._newest.get(name)
         if former is None or former.good or name in self.requested:
             return False
-        return any(mark.by in FAILURES for mark in former.asides.values())
+        return any(mark.by in FAILURE_CAUSES for mark in former.asides.values())
 
     def has_lost_its_try(self, version: SecretVersion) -> bool:
         """Return whether somebody revoked a suspect. It has not failed (I11), but is lost (I17)."""
-        is_suspect = all(mark.by == By.SUSPECT for mark in version.asides.values())
+        is_suspect = all(mark.by == QuarantineCause.SUSPECT for mark in version.asides.values())
         return is_suspect and self.credential(version).by == "people"
 
     def what_is_at_stake(self, newest: SecretVersion) -> Try:
         """Return a retry, with the state of the secret's earlier credentials in Vault."""
         now, failed = self.clock(), self._newest[newest.secret]
-        earlier = self.look().mirrors_of("default", newest.secret)[1:]
+        earlier = self.look().versions_of("default", newest.secret)[1:]
         valid = [version for version in earlier if self.is_valid(version)]
         lasting = [m for m in earlier if m in valid or self.is_lost_unnoticed(m)]
         expiring = {m.id for m in lasting if self.certain_until(m) <= now + 2 * TIMEOUT + 1}
@@ -269,7 +278,7 @@ class LeasedModel(Alarms):
         if not self.good_cycles or self.good_cycles[-1] < self.clock() - LONGEST_PAUSE:
             self._outage_at = self.clock()
         super().tick()
-        generations = [version for version in self.look().mirrors if version.leased]
+        generations = [version for version in self.look().versions if version.leased]
         valid = [version for version in generations if self.is_valid(version)]
         self.note_trouble()
         for version in generations:
@@ -284,7 +293,7 @@ class LeasedModel(Alarms):
         self.troubled(*self.removed)
         self.troubled(*self.swarm.sick, *(self.refuted if self.desired.verify else ()))
         self.troubled(*(name for name in LEASED if {"", name} & view.pauses.keys()))
-        self.troubled(*(v.secret for v in view.mirrors if v.leased and self.is_lost_unnoticed(v)))
+        self.troubled(*(v.secret for v in view.versions if v.leased and self.is_lost_unnoticed(v)))
         if (self.calm_for("db") <= ONE_ROLL or self.nodes_down()) and self.pair_is_split():
             self.troubled("db")  # a pair that a fault has split stays split
         for service in view.services:
@@ -303,7 +312,7 @@ class LeasedModel(Alarms):
             return False
         used = self.in_use()
         return (
-            sum(m.id in used and self.is_valid(m) for m in self.look().mirrors_of("default", "db"))
+            sum(m.id in used and self.is_valid(m) for m in self.look().versions_of("default", "db"))
             > 1
         )
 
@@ -392,11 +401,11 @@ class LeasedModel(Alarms):
         for name in LEASED:
             named = [
                 m
-                for m in self.look().mirrors_of("default", name)
+                for m in self.look().versions_of("default", name)
                 if m.leased and m.leased.lease in self.leases.leases
             ]
             marks = (mark.by for m in named for mark in m.asides.values())
-            assert len(named) <= 4 + (By.OPERATOR in marks), named
+            assert len(named) <= 4 + (QuarantineCause.OPERATOR in marks), named
 
     # --- teardown --------------------------------------------------------------------------------
 
@@ -417,27 +426,27 @@ class LeasedModel(Alarms):
         view = self.look()
         assert self.plan
         for name, services in LEASED.items():
-            newest = view.mirrors_of("default", name)[0]
-            valid = [m for m in view.mirrors_of("default", name) if self.is_valid(m)]
+            newest = view.versions_of("default", name)[0]
+            valid = [m for m in view.versions_of("default", name) if self.is_valid(m)]
             assert valid == [newest], self.plan
             assert newest.good or self.none_runs_on(newest, view), self.plan
             for service in services:
                 held = view.service_by_name[service].secret_ids
-                own = {m.id for m in view.mirrors_of("default", name)}
+                own = {m.id for m in view.versions_of("default", name)}
                 assert held & own == {newest.id}, (service, self.plan)
         self.nothing_is_kept_of_services_that_are_gone()
         if all(service.desired_tasks for service in view.services):
-            goal = Goal("kv/go", self.request(), self.request(), until_unused=True)
+            goal = WaitGoal("kv/go", self.request(), self.request(), until_unused=True)
             status = Status(self.desired, self.former, self.plan)
             assert status.is_done(goal), status.verdicts(goal)
         assert not view.wishes, view.wishes
         self.idle_cycles_write_nothing(35)
-        assert self.leases.leases.keys() <= {m.leased.lease for m in view.mirrors if m.leased}
+        assert self.leases.leases.keys() <= {m.leased.lease for m in view.versions if m.leased}
         self.no_value_was_logged()
 
     def a_split_pair_is_joined(self) -> None:
         """Take one of the two advised steps: to the older password, unless that is a bad one."""
-        *_, older = filter(self.is_valid, self.look().mirrors_of("default", "db"))
+        *_, older = filter(self.is_valid, self.look().versions_of("default", "db"))
         if self.swarm.value(older.id) in (POISON, LATE):
             self.operator.retry("db", "")
         else:
@@ -482,7 +491,7 @@ class LeasedModel(Alarms):
         self.deadlines_resume()
         self.seconds_pass(int(self.time_to_recover()) + ONE_ROLL)  # ``tick`` runs the checks
         view = self.look()
-        for version in view.mirrors:
+        for version in view.versions:
             users = view.services_by_secret.get(version.id, ())
             if version.id in self._invalid and any(service.desired_tasks for service in users):
                 assert not self.is_reported_synced(version.secret), self.plan

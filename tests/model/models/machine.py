@@ -19,8 +19,8 @@ from bridge.model.configuration.desired import (
     Waves,
 )
 from bridge.model.configuration.probe import Probe
-from bridge.model.stored.marks import FAILURES
-from bridge.operate.requests import Operator, WishRefused
+from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.operate.requests import Operator, RequestRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import FAILING, HOLDS_DRIFT, LATE_ANSWERS, SETTLE
@@ -240,7 +240,7 @@ class Machine(Promises):
 
     def _end_hold(self, path: str, hold: str) -> None:
         """Lift a hold; that of a wave lifts by itself."""
-        with contextlib.suppress(WishRefused):
+        with contextlib.suppress(RequestRefused):
             if hold == "pause":
                 self.operator.resume(path, "")
             elif hold == "approval":
@@ -311,7 +311,7 @@ class Machine(Promises):
         do=["rollback", "retry", "resume", "resync"],
     )
     def wish(self, name: str, do: str) -> None:
-        with contextlib.suppress(WishRefused):
+        with contextlib.suppress(RequestRefused):
             if do == "rollback":
                 self.operator.rollback(name, None, "")
                 self.a_rollback_is_requested(name, by_name=False)
@@ -321,8 +321,8 @@ class Machine(Promises):
     @step(name=["db", "key"], back=range(1, 3))
     def rolled_back_to(self, name: str, back: int) -> None:
         """``--to`` with the name of a Docker secret, which may be any that is left."""
-        for version in self.look().mirrors_of("default", name)[back : back + 1]:
-            with contextlib.suppress(WishRefused):
+        for version in self.look().versions_of("default", name)[back : back + 1]:
+            with contextlib.suppress(RequestRefused):
                 self.operator.rollback(name, version.docker_name, "")
                 self.a_rollback_is_requested(name, by_name=True)
 
@@ -372,10 +372,10 @@ class Machine(Promises):
         self.rotate(path, POISON)
         for _ in range(12):
             self.time_passes(1)
-            for newest in self.look().mirrors_of("default", path)[:1]:
+            for newest in self.look().versions_of("default", path)[:1]:
                 for name, service_id in self.ids.items():
                     mark = newest.asides.get(service_id)
-                    if mark and mark.by in FAILURES:
+                    if mark and mark.by in FAILURE_CAUSES:
                         self.deployed_again(name, replicas=1, away=away, same=False)
                         return
 

@@ -13,7 +13,7 @@ from bridge.model.versions.labels import ALIAS_OF, GOOD, PREFIX, WOKEN
 from tests.model.harness.runs import step
 from tests.model.judges.promises import Promises, ids
 from tests.support.fakes import Json
-from tests.support.fakes.cluster import ended
+from tests.support.fakes.cluster import has_finished
 from tests.support.fakes.store import count_of, is_job, replicas_of, secrets_of
 
 LONGEST_ROTATION = 150
@@ -148,12 +148,12 @@ class Stack(Promises):
         has_check = "Healthcheck" in spec["TaskTemplate"]["ContainerSpec"]
         if not has_check or spec["UpdateConfig"]["Order"] != "start-first":
             return False
-        tasks = (task for task in self.swarm.tasks([raw["ID"]]) if not ended(task))
+        tasks = (task for task in self.swarm.tasks([raw["ID"]]) if not has_finished(task))
         starting = {task["Slot"] for task in tasks if task["Status"]["State"] != "running"}
         return any(task["Slot"] in starting for task in self.running(raw["ID"]))
 
     def _waits_for_a_node(self, raw: Json) -> bool:
-        live = (task for task in self.swarm.tasks([raw["ID"]]) if not ended(task))
+        live = (task for task in self.swarm.tasks([raw["ID"]]) if not has_finished(task))
         states = [task["Status"] for task in live if task.get("NodeID") not in self.nodes_down()]
         is_refused = any("no suitable node" in state.get("Err", "") for state in states)
         return is_refused and all(state["State"] in ("new", "pending") for state in states)
@@ -173,8 +173,8 @@ class Stack(Promises):
             if reference["SecretID"] in self.alias_of:
                 if not count_of(before):
                     return False  # it starts no task, and its alias may follow an untried version
-                held = self.look().mirror_by_id.get(self.alias_of[reference["SecretID"]])
-                own = self.look().mirrors_of("default", held.secret) if held else ()
+                held = self.look().version_by_id.get(self.alias_of[reference["SecretID"]])
+                own = self.look().versions_of("default", held.secret) if held else ()
                 proven = (v for v in own if v.good or self.awaits_only_a_deploy(v.id))
                 if any(version != held for version in proven) or self.has_ended(held):
                     return False
@@ -209,7 +209,7 @@ class Stack(Promises):
     def no_alias_is_behind_what_is_synced(self) -> None:
         for secret in self.desired.secrets:
             if self.is_reported_synced(secret.name):
-                newest = self.look().mirrors_of("default", secret.name)[0]
+                newest = self.look().versions_of("default", secret.name)[0]
                 names = {name for _, name in secret.aliases}
                 assert names <= self.aliases().keys(), f"{secret.name} is Synced without its alias"
                 held = self.versions_in_aliases(secret.name)
@@ -229,7 +229,7 @@ class Stack(Promises):
             return
         version = self._secrets[self.alias_of[after["ID"]]]
         has_failed = any(label.startswith(f"{PREFIX}aside.") for label in _labels(former))
-        if has_failed and self.look().mirror_by_id[version["ID"]].rolled_back:
+        if has_failed and self.look().version_by_id[version["ID"]].rolled_back:
             return  # it follows a service that has failed on an operator's target
         assert not {"", secret} & self.look().pauses.keys(), f"{name} is switched in a pause"
         mapped = {

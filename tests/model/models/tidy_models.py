@@ -37,7 +37,7 @@ class CleanUps(Stack):
         """Nothing is ``Synced`` until the operator follows the advice, whatever comes before."""
         self.swarm.remove_configs()
         self.time_passes(seconds)
-        if self.former.swarm.mirrors and not self.former.swarm.has_state:
+        if self.former.swarm.versions and not self.former.swarm.has_state:
             assert Reason.STATE_LOST in {hold.reason for hold in self.plan.holds}
             assert State.SYNCED not in {condition.state for condition in self.plan.conditions}
             if pauses_one:
@@ -55,7 +55,7 @@ class CleanUps(Stack):
         super().a_cycle_has_ended()
         view = self.look()
         for name, raw in self.aliases().items():
-            assert raw["Spec"]["Labels"][ALIAS_OF] in view.mirror_by_id, f"{name} is of no version"
+            assert raw["Spec"]["Labels"][ALIAS_OF] in view.version_by_id, f"{name} is of no version"
 
 
 class TidyDeploys(CleanUps, Deploys):
@@ -102,7 +102,9 @@ class TidyLeasedDeploys(CleanUps, LeasedDeploys):
         super().note_trouble()
         view = self.look()
         for name, services in LEASED.items():
-            has_value = any(version.available for version in view.mirrors_of("default", name))
+            has_value = any(
+                version.available_files for version in view.versions_of("default", name)
+            )
             if {"", name} & view.pauses.keys() and not has_value:
                 users = filter(None, map(view.service_by_name.get, services))
                 self.troubled(*(s.name for s in users if not all(map(view.exists, s.docker_ids))))

@@ -164,7 +164,7 @@ class Cluster:
     def tick(self) -> None:
         """Let a second pass on every node that is up."""
         for task in self.tasks:
-            if not ended(task) and not self.is_down(task):
+            if not has_finished(task) and not self.is_down(task):
                 self._advance(task)
         self._attach_networks()
         self.forget()
@@ -175,7 +175,7 @@ class Cluster:
             (task["NodeID"], network["Target"])
             for task in self.tasks
             for network in task["Spec"].get("Networks", ())
-            if "NodeID" in task and not ended(task)
+            if "NodeID" in task and not has_finished(task)
         }
         for node_id, _ in attached ^ self._networks_on_nodes:
             self._store.touch(self.nodes[node_id])
@@ -281,7 +281,7 @@ class Cluster:
 
     def report_ended_tasks_again(self) -> None:
         """Date the ended tasks anew, as an engine does that restarts."""
-        for task in filter(ended, self.tasks):
+        for task in filter(has_finished, self.tasks):
             if not self.is_down(task):
                 task["Status"]["Timestamp"] = task["UpdatedAt"] = self._clock.text
 
@@ -345,7 +345,7 @@ class Cluster:
         if service and is_global(service):
             load = {f"n{task['Slot']}": 0}
         for other in self.tasks:
-            if not ended(other) and other.get("NodeID") in load:
+            if not has_finished(other) and other.get("NodeID") in load:
                 load[other["NodeID"]] += 1
         if self._name(task) in self.unplaced:
             count = len(load)
@@ -381,13 +381,13 @@ class Cluster:
             limit = attempts + 1 if attempts else self.history
             gone = task["DesiredState"] == "remove" or count[slot_key] > limit
             # The orchestrator has yet to replace a task that should still run.
-            if not (ended(task) and gone and task["DesiredState"] in ("shutdown", "remove")):
+            if not (has_finished(task) and gone and task["DesiredState"] in ("shutdown", "remove")):
                 kept.append(task)
         self.tasks = kept[::-1]
         self._secrets_on_nodes &= {
             (task.get("NodeID", ""), ref["SecretID"])
             for task in kept
-            if not ended(task)
+            if not has_finished(task)
             for ref in secrets_of(task["Spec"])
         }
         held = {secret for _, secret in self._secrets_on_nodes}
@@ -395,7 +395,7 @@ class Cluster:
             del self._store.data[gone]
 
 
-def ended(task: Json) -> bool:
+def has_finished(task: Json) -> bool:
     """Return whether a task is in a terminal state."""
     return task.get("Status", {}).get("State") in _ENDED
 

@@ -15,7 +15,7 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import RoleDocument
-from bridge.servers.vault.leases import VAULTS_OWN_MAX, Issued
+from bridge.servers.vault.leases import VAULT_DEFAULT_MAX_TTL, IssuedCredential
 from bridge.sources.database.source import DatabaseRole
 from tests.support.fakes.store import Clock, Json
 
@@ -137,7 +137,7 @@ class FakeLeases:
             raise VaultRefused(Reason.ROLE_MISSING, message)
         return self._roles[role.role]
 
-    def issue(self, role: DatabaseRole, meta: dict[str, str]) -> Issued:
+    def issue(self, role: DatabaseRole, meta: dict[str, str]) -> IssuedCredential:
         """Create a custody token, then the credential; revoke the token if that fails."""
         token = self.write("custody", lambda: self._custody_token(meta))
         if self.batch:
@@ -148,17 +148,17 @@ class FakeLeases:
         try:
             return self.write("issue", lambda: self._issue(role, token))
         except VaultError:
-            self.let_go(token.accessor)
+            self.revoke_token_unless_held(token.accessor)
             raise
 
-    def let_go(self, accessor: str) -> None:
+    def revoke_token_unless_held(self, accessor: str) -> None:
         try:
             self.revoke_token(accessor)
         except VaultError:
             return
 
     def discard(self, lease: str, accessor: str) -> bool:
-        self.let_go(accessor)
+        self.revoke_token_unless_held(accessor)
         return lease not in self.leases
 
     def lease(self, lease: str) -> Json | None:
@@ -212,7 +212,7 @@ class FakeLeases:
         def act() -> None:
             self._authorize("auth/token/renew-accessor")
             token = self._token(accessor, "renew-accessor")
-            token.ends, token.renewed = token.started + VAULTS_OWN_MAX, self._clock()
+            token.ends, token.renewed = token.started + VAULT_DEFAULT_MAX_TTL, self._clock()
 
         self.write("renew custody", act)
 
@@ -251,13 +251,13 @@ class FakeLeases:
         """Drop a lease's user in the database; the role's revocation statements tolerate that."""
         self.history[lease].user_lost = True
 
-    def revoked(self, lease: str) -> None:
+    def revoke_as_admin(self, lease: str) -> None:
         """Revoke a lease as an administrator does."""
         if lease in self.leases:
             self._end_lease(self.leases[lease], "people")
             self._settle()
 
-    def token_revoked(self, accessor: str) -> None:
+    def revoke_token_as_admin(self, accessor: str) -> None:
         """Revoke a custody token as an administrator does."""
         self._drop_token(accessor, "people")
         self._settle()
@@ -280,20 +280,20 @@ class FakeLeases:
     def write(self, what: str, act: Callable[[], _T]) -> _T:
         """Carry out a write of the bridge, with any injected fault."""
         self.trouble(what, False)
-        self.reach()
+        self.raise_if_away()
         done = act()
         self.count[what] = self.count.get(what, 0) + 1
         self.trouble(what, True)
         return done
 
-    def reach(self) -> None:
+    def raise_if_away(self) -> None:
         """Raise if Vault is away."""
         if self.away:
             raise VaultUnreachable("no answer", everywhere=True)
         self._settle()
 
     def _authorize(self, api_path: str) -> None:
-        self.reach()
+        self.raise_if_away()
         if api_path in self.forbidden:
             raise VaultRefused(
                 Reason.PERMISSION_DENIED, f"the bridge's token may not use {api_path}"
@@ -319,7 +319,7 @@ class FakeLeases:
             self.tokens[accessor] = token
         return token
 
-    def _issue(self, role: DatabaseRole, token: Token) -> Issued:
+    def _issue(self, role: DatabaseRole, token: Token) -> IssuedCredential:
         if self.custody_forbidden:
             raise VaultRefused(Reason.CUSTODY_REFUSED, f"Vault answered a 403 for {role}")
         if role.mount != self._mount or role.role not in self._roles:
@@ -337,7 +337,7 @@ class FakeLeases:
         self.history[lease.id] = lease
         self.users[username] = self.passwords.pop() if self.passwords else f"password-{number}"
         fields = {"username": username, "password": self.users[username]}
-        return Issued(lease.id, token.accessor, fields, text_of(now), ttl=int(ends - now))
+        return IssuedCredential(lease.id, token.accessor, fields, text_of(now), ttl=int(ends - now))
 
     def _renew(self, lease_id: str, increment: float | None, user: str = "") -> None:
         self._authorize("sys/leases/renew")

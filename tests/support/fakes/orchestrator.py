@@ -25,7 +25,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from math import inf
 
-from tests.support.fakes.cluster import Cluster, ended, is_restarted
+from tests.support.fakes.cluster import Cluster, has_finished, is_restarted
 from tests.support.fakes.store import Json, Store, copied, desired_tasks_of, is_global, replicas_of
 
 _NANO = 1_000_000_000
@@ -169,7 +169,7 @@ class Orchestrator:
         """Replace tasks that failed, and those that must leave their nodes; by the present spec."""
         for tasks in self._cluster.slots(service).values():
             for task in tasks:
-                if ended(task) or self._cluster.must_leave(task):
+                if has_finished(task) or self._cluster.must_leave(task):
                     task["DesiredState"] = "shutdown"
                     if is_restarted(task) and self._counts_an_attempt(service, task):
                         self._start_successor(service, task)
@@ -201,7 +201,7 @@ class Orchestrator:
     def _may_start(self, task_id: str) -> bool:
         if task_id in self._left_waiting:
             old_tasks = map(self._cluster.find, self._left_waiting[task_id])
-            return all(old is None or ended(old) for old in old_tasks)
+            return all(old is None or has_finished(old) for old in old_tasks)
         return self._delayed.get(task_id, inf) <= self._store.clock()
 
     def _start_successor(self, service: Json, former: Json) -> None:
@@ -225,11 +225,11 @@ class Orchestrator:
         completed, running = set(), set()
         for task in self._cluster.of(service):
             if task["JobIteration"] != iteration:
-                if not ended(task):
+                if not has_finished(task):
                     task["DesiredState"] = "remove"
             elif task["Status"]["State"] == "complete":
                 completed.add(task["Slot"])
-            elif ended(task) or self._cluster.must_leave(task):
+            elif has_finished(task) or self._cluster.must_leave(task):
                 task["DesiredState"] = "shutdown"
             elif task["DesiredState"] == "complete":
                 running.add(task["Slot"])
@@ -300,11 +300,11 @@ class Orchestrator:
         """Advance a new task that the updater waits for."""
         task = self._cluster.find(task_id)
         old_tasks = [self._cluster.find(old) for old in updater.waiting[task_id]]
-        if any(old and not ended(old) for old in old_tasks):
+        if any(old and not has_finished(old) for old in old_tasks):
             return
         if task and task["DesiredState"] == "ready":
             task["DesiredState"] = "running"
-        elif task is None or ended(task) or _runs([task]):
+        elif task is None or has_finished(task) or _runs([task]):
             del updater.waiting[task_id]
             updater.made[task_id] = self._store.clock()
             self._begin_delay(updater)
@@ -406,7 +406,7 @@ class Orchestrator:
         if task is None:
             return False
         failed = task["Status"]["State"] in ("failed", "rejected", "complete")
-        return failed or (ended(task) and self._cluster.must_leave(task))
+        return failed or (has_finished(task) and self._cluster.must_leave(task))
 
 
 def _state(service: Json) -> str | None:

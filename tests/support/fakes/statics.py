@@ -15,7 +15,7 @@ from tests.support.fakes.leases import FakeLeases, Lease
 from tests.support.fakes.store import Clock
 
 
-class FakeStatics:
+class FakeStaticRoles:
     """A fake of ``Vault.statics``; it shares outages and hooks with the leases.
 
     Attributes:
@@ -34,7 +34,7 @@ class FakeStatics:
         return StaticDocument({role: self.role(source, role) for role in source.roles})
 
     def role(self, _source: StaticRoles, role: str, *, patient: bool = True) -> StaticRole:
-        self._leases.reach()
+        self._leases.raise_if_away()
         self.settle()
         return StaticRole(self._current[role].id, self._current[role].longest)
 

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from bridge.errors import NameTaken, OutOfSequence, SwarmRefused
 from bridge.model.content.payload import Concealed
-from tests.support.fakes.cluster import Cluster, Failing, ended
+from tests.support.fakes.cluster import Cluster, Failing, has_finished
 from tests.support.fakes.orchestrator import Orchestrator
 from tests.support.fakes.store import (
     Clock,
@@ -123,7 +123,7 @@ class FakeSwarm:
         )
         return earlier
 
-    def happened(self) -> list[Json]:
+    def take_events(self) -> list[Json]:
         """Return the engine's events since the previous call.
 
         As in the real engine, there are events for all kinds of objects except tasks.
@@ -367,7 +367,7 @@ class FakeSwarm:
 
     def live_tasks(self) -> list[Json]:
         """Return the unfinished tasks of the nodes that are up, without a copy."""
-        return [t for t in self._cluster.tasks if not (ended(t) or self._cluster.is_down(t))]
+        return [t for t in self._cluster.tasks if not (has_finished(t) or self._cluster.is_down(t))]
 
     def works(self, task: Json) -> bool:
         """Return whether a task of an ``Application`` gets requests, and can serve them."""
@@ -470,7 +470,7 @@ class FakeSwarm:
         """Let a seed decide the order of slots and the engine's races; see ``Races``."""
         self._cluster.races.seed = seed
 
-    def take_back_at_once(self) -> None:
+    def roll_back_at_once(self) -> None:
         """Roll back failed updates before their failed tasks are replaced."""
         self._orchestrator.hasty = True
 

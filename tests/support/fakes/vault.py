@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.vault.folder import Apart, Page, Unit
+from bridge.model.vault.folder import CachedResponse, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document
 from bridge.servers.vault.folders import Read
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.leases import FakeLeases
-from tests.support.fakes.statics import FakeStatics
+from tests.support.fakes.statics import FakeStaticRoles
 from tests.support.fakes.store import Clock, Json, copied
 
 
@@ -23,7 +23,7 @@ class FakeVault:
         leases: The database engine's dynamic roles.
         statics: The database engine's static roles.
         folders: The listing of many paths at once.
-        logins: How often the bridge has logged in.
+        login_count: How often the bridge has logged in.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -33,10 +33,10 @@ class FakeVault:
         self.documents: dict[str, Json] = {}
         self.values: dict[tuple[str, int], Json] = {}
         self.leases = FakeLeases(clock)
-        self.statics = FakeStatics(clock, self.leases, self._time)
+        self.statics = FakeStaticRoles(clock, self.leases, self._time)
         self.folders = FakeFolders(self)
-        self.logins = 1
-        self.is_token_ending = False
+        self.login_count = 1
+        self.is_token_at_max_ttl = False
 
     @property
     def kv(self) -> FakeVault:
@@ -56,10 +56,10 @@ class FakeVault:
         """Return a time that is never the same twice."""
         return self._clock.text.replace("Z", f".{next(self._ticks):09d}Z")
 
-    def heed(self, _cancellation: object) -> None:
+    def set_cancellation(self, _cancellation: object) -> None:
         """Do nothing: calls answer at once, so there is nothing to cancel."""
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         """Do nothing: the login never expires."""
 
     # --- what the bridge calls -------------------------------------------------------------------
@@ -151,11 +151,11 @@ class FakeFolders:
 
     def __init__(self, vault: FakeVault) -> None:
         self._vault = vault
-        self.apart: Apart | None = None
+        self.apart: UnbatchedReason | None = None
 
     def documents(
-        self, unit: Unit, names: Sequence[str], read: Read, *, patient: bool = True
-    ) -> Mapping[str, Document] | Apart:
+        self, unit: ReadUnit, names: Sequence[str], read: Read, *, patient: bool = True
+    ) -> Mapping[str, Document] | UnbatchedReason:
         assert unit.folder
         if self._vault.away:
             raise VaultUnreachable("no answer", everywhere=True)
@@ -165,8 +165,8 @@ class FakeFolders:
         listed = {name: self._vault.documents.get(below + name) for name in names}
         documents = {name: read(copied(raw)) for name, raw in listed.items() if raw is not None}
         if len(documents) <= 1:
-            return Apart.COSTLIER
-        unit.pages[""] = Page(b"", documents, names[-1], len(documents))
+            return UnbatchedReason.COSTLIER
+        unit.pages[""] = CachedResponse(b"", documents, names[-1], len(documents))
         return documents
 
 
@@ -174,5 +174,5 @@ class NoFolders:
     """Cannot list metadata, like HashiCorp Vault."""
 
     @staticmethod
-    def documents(*_: object, **__: object) -> Apart:
-        return Apart.NOT_OFFERED
+    def documents(*_: object, **__: object) -> UnbatchedReason:
+        return UnbatchedReason.NOT_OFFERED

@@ -7,8 +7,8 @@ from typing import cast
 
 import pytest
 
-from bridge.apply.actions import LONGEST, MOST_REMOVALS, Applier
-from bridge.apply.removal import BATCH, FRESH
+from bridge.apply.actions import MAX_APPLY_SECONDS, MAX_REMOVALS, Applier
+from bridge.apply.removal import MAX_REMOVALS_PER_READ, READ_VALID_SECONDS
 from bridge.errors import NotGranted, SwarmRefused
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import CreateSecret, RemoveSecret
@@ -18,10 +18,10 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import labels_of
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from tests.support.builders import identity, minted, wanted
+from tests.support.builders import identity, second_generation_action, wanted
 from tests.support.fakes import Clock, FakeSwarm
 
 MANY = 1000
@@ -49,7 +49,7 @@ class _Scene:
 
     def read(self) -> SwarmView:
         self.reads += 1
-        return look_at_swarm(cast("Swarm", self.fake), "default", self.clock())
+        return read_swarm_view(cast("Swarm", self.fake), "default", self.clock())
 
     def apply(self, excluded: frozenset[str] = frozenset()) -> tuple[Outcome, ...]:
         remaining = [s["ID"] for s in self.fake.secrets() if s["ID"] not in excluded]
@@ -69,10 +69,10 @@ def test_removals_are_batched_with_few_reads() -> None:
     scene = _Scene()
     cycles = 0
     while scene.fake.secrets():
-        assert len(scene.apply()) <= MOST_REMOVALS
+        assert len(scene.apply()) <= MAX_REMOVALS
         cycles += 1
-    assert cycles == MANY / MOST_REMOVALS
-    assert scene.reads == MANY / BATCH
+    assert cycles == MANY / MAX_REMOVALS
+    assert scene.reads == MANY / MAX_REMOVALS_PER_READ
 
 
 def test_read_for_removals_goes_stale_quickly() -> None:
@@ -81,7 +81,7 @@ def test_read_for_removals_goes_stale_quickly() -> None:
 
     def slow(_what: str, after: bool) -> None:
         if after:
-            scene.clock.now += FRESH
+            scene.clock.now += READ_VALID_SECONDS
 
     scene.fake.trouble = slow
     scene.apply()
@@ -94,7 +94,7 @@ def test_slow_plan_continues_in_the_next_cycle() -> None:
 
     def slow(_what: str, after: bool) -> None:
         if after:
-            scene.clock.now += LONGEST / 2
+            scene.clock.now += MAX_APPLY_SECONDS / 2
 
     scene.fake.trouble = slow
     assert len(scene.apply()) == 2
@@ -112,7 +112,7 @@ def test_new_credentials_are_issued_last() -> None:
         reason=Reason.OUTDATED,
         why="it is old",
     )
-    issue = minted(Reason.NEW_GENERATION)
+    issue = second_generation_action(Reason.NEW_GENERATION)
     plan = Plan(chains=((issue,), (removal,)), holds=(), conditions=())
     outcomes = scene.applier.apply(plan, lambda: False)
     assert [outcome.action for outcome in outcomes] == [removal, issue]

@@ -12,23 +12,23 @@ import pytest
 
 from bridge.apply.lease_manager import LeaseManager
 from bridge.errors import AnswerLost, SwarmError, VaultRefused
-from bridge.leader.lease import Lease
+from bridge.leader.lease import LeaderLease
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration
+from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ACCESSOR, ASIDE, LEASE, RETIRING, ROLE, labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.labels import ACCESSOR, LEASE, QUARANTINE, RETIRING, ROLE, labels_of
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.kind import NewCredential, Prepared
+from bridge.sources.kind import NewCredential, PreparedCredential
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, generation_secret, service_of, task_of
 from tests.support.builders import ROLE as DYNAMIC
@@ -46,7 +46,7 @@ WRITES = frozenset(
 
 
 def _static(role: str, name: str = "db", age: float = 100.0, retiring: str = "") -> DockerSecret:
-    identity = Identity(STATIC, ONE_LIFE, 1, timestamp(NOW - age))
+    identity = Identity(STATIC, ROLE_PATH_CREATED, 1, timestamp(NOW - age))
     labels = {**labels_of("default", name, identity), ROLE: role, RETIRING: retiring}
     return DockerSecret(f"id-{name}_{role}", f"{name}_{role}", NOW - age, labels)
 
@@ -97,7 +97,15 @@ class Scene:
         view = SwarmView(as_of=NOW, secrets=self.secrets, services=self.services, tasks=self.tasks)
         rotated = SimpleNamespace(rotated=timestamp(NOW - 100), fields={}, period=0.0)
         issued = SimpleNamespace(lease="l", accessor="a", fields={}, issued=timestamp(NOW))
-        names = ("renew", "renew_token", "shorten", "revoke", "revoke_token", "lease", "let_go")
+        names = (
+            "renew",
+            "renew_token",
+            "shorten",
+            "revoke",
+            "revoke_token",
+            "lease",
+            "revoke_token_unless_held",
+        )
         leases = {name: self._stub(name, None) for name in names}
         leases |= {"token": self._stub("token", {}), "is_ours": self._stub("is_ours", True)}
         leases["issue"] = self._stub("issue", issued)
@@ -124,9 +132,9 @@ class Scene:
     def do(self, action: TendGeneration | MintGeneration) -> Result:
         lease_manager = self.lease_manager()
         if isinstance(action, TendGeneration):
-            return lease_manager.tend(action).result
+            return lease_manager.renew_or_revoke(action).result
         try:
-            return lease_manager.mint(action).result
+            return lease_manager.issue(action).result
         except Exception:  # noqa: BLE001 - the stubs' answers make it fail after the write
             return Result.DONE
 
@@ -150,7 +158,7 @@ def _issue_action(source: DatabaseRole | StaticRoles, role: str = "") -> MintGen
     )
 
 
-def _step_action(step: Tend, secret: DockerSecret) -> TendGeneration:
+def _step_action(step: CredentialStep, secret: DockerSecret) -> TendGeneration:
     return TendGeneration(
         secret="db",
         secret_id=secret.id,
@@ -170,13 +178,15 @@ CERTIFICATE = certificate(1, 1, **{RETIRING: timestamp(NOW - 5)})
 LASTING = [
     pytest.param(PLAIN, _issue_action(DYNAMIC), id="mint"),
     pytest.param(_static("b"), _issue_action(STATIC, "a"), id="mint static"),
-    pytest.param(PLAIN, _step_action(Tend.MAKE_PERMANENT, PLAIN), id="make permanent"),
-    pytest.param(PLAIN, _step_action(Tend.RETIRE, PLAIN), id="retire"),
-    pytest.param(MARKED, _step_action(Tend.SHORTEN, MARKED), id="shorten"),
-    pytest.param(MARKED, _step_action(Tend.REVOKE, MARKED), id="revoke"),
-    pytest.param(MARKED, _step_action(Tend.RELEASE, MARKED), id="release"),
-    pytest.param(MARKED_STATIC, _step_action(Tend.ROTATE, MARKED_STATIC), id="rotate"),
-    pytest.param(CERTIFICATE, _step_action(Tend.REVOKE_CERTIFICATE, CERTIFICATE), id="certificate"),
+    pytest.param(PLAIN, _step_action(CredentialStep.MAKE_PERMANENT, PLAIN), id="make permanent"),
+    pytest.param(PLAIN, _step_action(CredentialStep.RETIRE, PLAIN), id="retire"),
+    pytest.param(MARKED, _step_action(CredentialStep.SHORTEN, MARKED), id="shorten"),
+    pytest.param(MARKED, _step_action(CredentialStep.REVOKE, MARKED), id="revoke"),
+    pytest.param(MARKED, _step_action(CredentialStep.RELEASE, MARKED), id="release"),
+    pytest.param(MARKED_STATIC, _step_action(CredentialStep.ROTATE, MARKED_STATIC), id="rotate"),
+    pytest.param(
+        CERTIFICATE, _step_action(CredentialStep.REVOKE_CERTIFICATE, CERTIFICATE), id="certificate"
+    ),
 ]
 lasting = pytest.mark.parametrize(("secret", "action"), LASTING)
 
@@ -208,14 +218,14 @@ def test_nothing_is_written_if_the_lease_is_taken_over_during_a_slow_read(
 ) -> None:
     clock = Clock()
     swarm = cast("Swarm", FakeSwarm(clock))
-    ours, other = (Lease(swarm, instance="default", ttl=TTL, clock=clock) for _ in range(2))
-    assert ours.hold()
-    assert not other.hold()
+    ours, other = (LeaderLease(swarm, instance="default", ttl=TTL, clock=clock) for _ in range(2))
+    assert ours.take_or_renew_if_due()
+    assert not other.take_or_renew_if_due()
     taken: list[bool] = []
 
     def slow() -> None:
         clock.now += SLOW
-        taken.append(other.hold())
+        taken.append(other.take_or_renew_if_due())
 
     scene = Scene((secret,), slow=slow, fence=ours.renew)
     assert scene.do(action) == Result.MOVED
@@ -229,8 +239,8 @@ def test_nothing_is_written_while_the_renewals_of_the_lease_are_lost(
 ) -> None:
     clock = Clock()
     fake = FakeSwarm(clock)
-    ours = Lease(cast("Swarm", fake), instance="default", ttl=TTL, clock=clock)
-    assert ours.hold()
+    ours = LeaderLease(cast("Swarm", fake), instance="default", ttl=TTL, clock=clock)
+    assert ours.take_or_renew_if_due()
 
     def lost(_what: str, _after: bool) -> None:
         raise AnswerLost("node lost leader status")
@@ -243,7 +253,7 @@ def test_nothing_is_written_while_the_renewals_of_the_lease_are_lost(
 
     fake.trouble = lost
     scene = Scene((secret,), fence=fence)
-    assert ours.hold()  # the recent acknowledgement suffices for reversible writes
+    assert ours.take_or_renew_if_due()  # the recent acknowledgement suffices for reversible writes
     assert scene.do(action) == Result.MOVED
     assert scene.written == []
 
@@ -253,7 +263,7 @@ def test_nothing_is_written_while_the_renewals_of_the_lease_are_lost(
     [
         pytest.param(_issue_action(STATIC, "a"), (_static("a", "former"),), id="mint"),
         pytest.param(
-            _step_action(Tend.ROTATE, MARKED_STATIC),
+            _step_action(CredentialStep.ROTATE, MARKED_STATIC),
             (MARKED_STATIC, _static("a", "former", 50.0)),
             id="rotate",
         ),
@@ -282,7 +292,7 @@ def test_role_is_rotated_although_services_have_a_superseded_password() -> None:
 def test_no_role_is_rotated_whose_password_another_secret_took_over() -> None:
     """Services are about to be rolled to it."""
     scene = Scene((MARKED_STATIC, _static("a", "ledger")))
-    assert scene.do(_step_action(Tend.ROTATE, MARKED_STATIC)) == Result.MOVED
+    assert scene.do(_step_action(CredentialStep.ROTATE, MARKED_STATIC)) == Result.MOVED
     assert scene.written == []
 
 
@@ -292,7 +302,7 @@ def test_leaked_password_is_rotated_whichever_secrets_share_it() -> None:
         (MARKED_STATIC, _static("a", "ledger")),
         services=(service_of("api", "db_a", "ledger_a"),),
     )
-    leaked = replace(_step_action(Tend.ROTATE, MARKED_STATIC), even_used=True)
+    leaked = replace(_step_action(CredentialStep.ROTATE, MARKED_STATIC), even_used=True)
     assert scene.do(leaked) == Result.DONE
     assert scene.written == ["rotate"]
 
@@ -325,8 +335,8 @@ def test_nothing_is_retired_or_revoked_after_an_inconsistent_read(
 
 def test_a_renewal_of_a_lease_needs_no_fence() -> None:
     scene = Scene((PLAIN,), fence=lambda: False)
-    assert scene.do(_step_action(Tend.RENEW_LEASE, PLAIN)) == Result.DONE
-    assert scene.do(_step_action(Tend.RENEW_CUSTODY, PLAIN)) == Result.DONE
+    assert scene.do(_step_action(CredentialStep.RENEW_LEASE, PLAIN)) == Result.DONE
+    assert scene.do(_step_action(CredentialStep.RENEW_CUSTODY, PLAIN)) == Result.DONE
 
 
 @pytest.mark.parametrize(
@@ -340,10 +350,10 @@ def test_credential_with_invalid_labels_is_revoked(
     credential = NewCredential(
         {"password": "p"}, timestamp(NOW), labels, lambda: revoked.append("made")
     )
-    faulty = SimpleNamespace(prepare=lambda *_: Prepared(lambda: credential))
+    faulty = SimpleNamespace(prepare=lambda *_: PreparedCredential(lambda: credential))
     monkeypatch.setattr("bridge.apply.lease_manager.kind_of", lambda _: faulty)
     with pytest.raises(ValueError, match="no generation"):
-        scene.lease_manager().mint(_issue_action(DYNAMIC))
+        scene.lease_manager().issue(_issue_action(DYNAMIC))
     assert revoked == ["made"]
     assert "create_secret" not in scene.calls
 
@@ -362,10 +372,10 @@ def test_a_credential_that_its_database_refuses_is_set_aside_from_the_start(
 ) -> None:
     """The credential is then retired and replaced like any other failed generation."""
     _, labels = _prechecked(monkeypatch, answer, untried=untried)
-    assert (ASIDE in labels) == marked
+    assert (QUARANTINE in labels) == marked
     if marked:
-        mark = Quarantine.read(labels[ASIDE])
-        assert (mark.by, mark.why) == (By.FAILURE, "it may not log in")
+        mark = Quarantine.read(labels[QUARANTINE])
+        assert (mark.by, mark.why) == (QuarantineCause.FAILURE, "it may not log in")
 
 
 def test_credential_whose_precheck_cannot_run_is_revoked(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -382,7 +392,7 @@ def _prechecked(
     credential = NewCredential(
         {"password": "p"}, timestamp(NOW), labels, lambda: revoked.append("made")
     )
-    kind = SimpleNamespace(prepare=lambda *_: Prepared(lambda: credential))
+    kind = SimpleNamespace(prepare=lambda *_: PreparedCredential(lambda: credential))
     monkeypatch.setattr("bridge.apply.lease_manager.kind_of", lambda _: kind)
 
     def log_in(*_: object) -> str:
@@ -393,7 +403,7 @@ def _prechecked(
     monkeypatch.setattr("bridge.apply.lease_manager.log_in", log_in)
     action = replace(_issue_action(DYNAMIC), precheck=PRECHECK, untried=untried)
     with suppress(VaultRefused):
-        scene.lease_manager().mint(action)
+        scene.lease_manager().issue(action)
     return revoked, scene.created
 
 
@@ -405,5 +415,5 @@ def test_only_a_marked_certificate_that_no_task_has_is_revoked(
 ) -> None:
     api = service_of("api")
     scene = Scene((secret,), services=(api,), tasks=(task_of(api, "db_v1"),) if used else ())
-    assert scene.do(_step_action(Tend.REVOKE_CERTIFICATE, secret)) == Result.MOVED
+    assert scene.do(_step_action(CredentialStep.REVOKE_CERTIFICATE, secret)) == Result.MOVED
     assert scene.written == []

@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 
 from bridge.check import check
-from bridge.check.swarm import _must_be_a_manager, check_asked
+from bridge.check.swarm import _require_manager, check_label_requests
 from bridge.check.vault import check_vault, token_role_faults
 from bridge.errors import Exit, SwarmUnreachable
 from bridge.model.configuration.desired import KvLease, Rollout
@@ -144,7 +144,7 @@ class _Vault:
     def login(self) -> None:
         pass
 
-    def may_look_at_itself(self) -> bool:
+    def may_lookup_self(self) -> bool:
         return True
 
     def own_token(self) -> dict[str, object]:
@@ -153,7 +153,7 @@ class _Vault:
     def capabilities(self, paths: list[str]) -> dict[str, list[str]]:
         return {path: ["root"] for path in paths}
 
-    def token_end(self) -> None:
+    def token_expiry(self) -> None:
         return None
 
 
@@ -167,7 +167,7 @@ def test_an_unreadable_pipeline_role_is_reported_at_its_key(
         ROLE: Unreadable(Reason.ROLE_MISSING, "there is no role app in database/")
     }
     view = VaultView(as_of=NOW, paths=documents)
-    monkeypatch.setattr("bridge.check.vault.look_at_vault", lambda *_: view)
+    monkeypatch.setattr("bridge.check.vault.read_vault_view", lambda *_: view)
     settings = Settings(
         vault=VaultSettings(address="https://vault", auth=TokenFile("t")),
         docker=DockerSettings("unix:///var/run/docker.sock"),
@@ -182,7 +182,7 @@ def test_a_login_with_the_former_policy_name_is_reported(monkeypatch: pytest.Mon
     token = {"policies": ["swarm-bridge"]}
     monkeypatch.setattr(_Vault, "own_token", lambda _: token)
     monkeypatch.setattr(
-        "bridge.check.vault.look_at_vault", lambda *_: VaultView(as_of=NOW, paths={})
+        "bridge.check.vault.read_vault_view", lambda *_: VaultView(as_of=NOW, paths={})
     )
 
     def policy_findings(policy: str) -> list[Finding]:
@@ -232,7 +232,7 @@ def test_each_label_that_cannot_be_served_is_reported() -> None:
         Hold(secret=name, reason=Reason.PERMISSION_DENIED, message=message, service="web")
         for name in ("shop_db", "shop_key")
     ]
-    locations = [finding.where for finding in check_asked(desired_of(), holds)]
+    locations = [finding.where for finding in check_label_requests(desired_of(), holds)]
     assert locations == ["web, label vault-bridge.shop_db", "web, label vault-bridge.shop_key"]
 
 
@@ -247,4 +247,4 @@ def test_each_label_that_cannot_be_served_is_reported() -> None:
 )
 def test_each_state_of_an_engine_that_is_no_manager_has_its_remedy(state, words):
     with pytest.raises(SwarmUnreachable, match=words):
-        _must_be_a_manager({"Swarm": {"LocalNodeState": state, "Error": "x509"}}, "here")
+        _require_manager({"Swarm": {"LocalNodeState": state, "Error": "x509"}}, "here")

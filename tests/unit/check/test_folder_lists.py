@@ -9,12 +9,12 @@ import pytest
 from bridge.check.folder_lists import check_folders, check_period
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.vault.folder import Apart
-from bridge.observe.vault.read import look_at_vault
+from bridge.model.vault.folder import UnbatchedReason
+from bridge.observe.vault.read import read_vault_view
 from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 from tests.support.builders import desired_of, wanted
 from tests.support.fakes import Clock, FakeVault
 
@@ -31,8 +31,8 @@ RULES = [
 
 
 def findings(vault: FakeVault) -> list[Finding]:
-    units = Units(DESIRED.sources)
-    view = look_at_vault(cast("Vault", vault), units, 0.0)
+    units = ReadUnits(DESIRED.sources)
+    view = read_vault_view(cast("Vault", vault), units, 0.0)
     return list(check_folders(units, view))
 
 
@@ -53,14 +53,14 @@ def test_listed_folders_are_reported_once_per_mount(vault: FakeVault) -> None:
 @pytest.mark.parametrize(
     ("why", "level", "gain"),
     [
-        (Apart.NOT_OFFERED, Level.OK, False),
-        (Apart.COSTLIER, Level.OK, False),
-        (Apart.NOT_GRANTED, Level.NOTE, True),
-        (Apart.NO_ANSWER, Level.NOTE, True),
+        (UnbatchedReason.NOT_OFFERED, Level.OK, False),
+        (UnbatchedReason.COSTLIER, Level.OK, False),
+        (UnbatchedReason.NOT_GRANTED, Level.NOTE, True),
+        (UnbatchedReason.NO_ANSWER, Level.NOTE, True),
     ],
 )
 def test_an_unlisted_folder_is_reported_with_reason_and_possible_saving(
-    vault: FakeVault, why: Apart, level: Level, gain: bool
+    vault: FakeVault, why: UnbatchedReason, level: Level, gain: bool
 ) -> None:
     vault.folders.apart = why
     (finding,) = findings(vault)
@@ -69,7 +69,7 @@ def test_an_unlisted_folder_is_reported_with_reason_and_possible_saving(
     assert f"7 paths one by one, since {why}" in finding.message
     assert ("2 requests would do" in finding.message) == gain
     for rule in RULES:
-        assert (rule in finding.message) == (why == Apart.NOT_GRANTED)
+        assert (rule in finding.message) == (why == UnbatchedReason.NOT_GRANTED)
 
 
 def test_folders_with_unreadable_paths_are_not_reported(vault: FakeVault) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.check.jobs import check_jobs
 from bridge.model.reporting.findings import Level
-from bridge.model.swarm.service import Kind
+from bridge.model.swarm.service import ServiceMode
 from tests.support.builders import desired_of, secret_of, service_of, wanted, world_of
 
 ONCE = {"runs_once": True, "stack": "shop"}
@@ -19,9 +19,14 @@ ONCE = {"runs_once": True, "stack": "shop"}
     [
         ("db", ONCE, Level.WARNING, "`on_finished_job: scale_to_zero`"),
         ("db", {"completed": True}, Level.WARNING, "`kind: job`"),
-        ("db", ONCE | {"forced": True}, Level.WARNING, "--force --replicas 1 migrate`"),
-        ("db", ONCE | {"scales_to_zero": True, "scheduled": True}, Level.NOTE, "swarm-cronjob"),
-        ("db", {"kind": Kind.JOB}, Level.WARNING, "`rollout.on_finished_job` cannot"),
+        ("db", ONCE | {"was_ever_forced": True}, Level.WARNING, "--force --replicas 1 migrate`"),
+        (
+            "db",
+            ONCE | {"scales_to_zero": True, "started_by_cronjob": True},
+            Level.NOTE,
+            "swarm-cronjob",
+        ),
+        ("db", {"kind": ServiceMode.JOB}, Level.WARNING, "`rollout.on_finished_job` cannot"),
         ("db", ONCE | {"scales_to_zero": True}, Level.NOTE, "the next deploy runs it again"),
         ("db_v2", ONCE | {"scales_to_zero": True}, Level.NOTE, "the next deploy runs it again"),
         ("db_v2", {"runs_once": True, "scales_to_zero": True}, Level.NOTE, "its count is raised"),

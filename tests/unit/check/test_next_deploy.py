@@ -11,9 +11,9 @@ from bridge.model.configuration.window import Window
 from bridge.model.reporting.findings import Level
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.report.status.aliases import alias_lines, next_deploy_restarts
-from bridge.setup.advice import advice
+from bridge.setup.advice import rollout_safety_advice
 from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
 
 
@@ -51,7 +51,9 @@ def test_an_alias_with_the_prefix_of_a_stack_is_no_sign_of_a_file(has):
 
 
 def test_a_secret_that_a_stack_wrote_needs_the_edit_before_adopt():
-    swarm = _swarm("shop_pw", service_of("api", "shop_pw", stack="shop"), labels={STACK: "shop"})
+    swarm = _swarm(
+        "shop_pw", service_of("api", "shop_pw", stack="shop"), labels={STACK_LABEL: "shop"}
+    )
     (finding,) = check_aliases(_desired("shop_pw", "api"), swarm)
     assert finding.level == Level.WARNING
     assert finding.message.index("`external: true`") < finding.message.index("vault-bridge adopt")
@@ -63,8 +65,10 @@ def test_windows_are_not_offered_as_the_whole_remedy_for_a_database_on_an_alias(
     assert aliases_by_service(desired, swarm) == {"pg": ["db"]}
     container = {"Mounts": [{"Type": "volume", "Source": "data", "Target": "/data"}]}
     spec = {"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec": container}}
-    assert "restarts it once more" in next(advice({"Spec": spec}, None, aliases=["db"]))
-    assert "once more" not in next(advice({"Spec": spec}, None))
+    assert "restarts it once more" in next(
+        rollout_safety_advice({"Spec": spec}, None, aliases=["db"])
+    )
+    assert "once more" not in next(rollout_safety_advice({"Spec": spec}, None))
 
     assert not list(check_aliases(desired, swarm))
     rollout = replace(desired.rollout, windows=(Window.read("Mon 00:00-01:00", "UTC"),))

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bridge.check.swarm import lack_of_room
+from bridge.check.swarm import why_no_room_for_task
 from tests.unit.check.nodes import node
 
 PORT = {"Ports": [{"PublishedPort": 80, "PublishMode": "host"}]}
@@ -30,7 +30,7 @@ def lack(
     nodes = [node(n, "manager" if n == 1 else "worker") for n in range(1, count + 1)]
     paused = node(99, Availability="pause")
     down = node(98) | {"Status": {"State": "down"}}
-    return lack_of_room(spec, [*nodes, paused, down])
+    return why_no_room_for_task(spec, [*nodes, paused, down])
 
 
 def test_start_first_with_a_host_mode_port_needs_a_node_more_than_tasks() -> None:
@@ -50,7 +50,7 @@ def test_a_node_that_reconnects_after_an_election_counts(state):
         "Mode": {"Replicated": {"Replicas": 1}},
         "UpdateConfig": {"Order": "start-first"},
     }
-    assert not lack_of_room(spec, [node(1), node(2) | {"Status": {"State": state}}])
+    assert not why_no_room_for_task(spec, [node(1), node(2) | {"Status": {"State": state}}])
 
 
 def test_adding_a_node_is_not_advised_for_a_global_service():

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from bridge.cli import all_commands, cli
-from bridge.cli.shared import DEFAULT_CONFIG, Options, seconds, version_or_name
+from bridge.cli.shared import DEFAULT_CONFIG, Options, parse_duration_option, parse_version_or_name
 from bridge.errors import BridgeError
 
 NAMED = {"rollback", "retry", "rotate", "resync", "approve", "forget"}
@@ -109,7 +109,7 @@ def test_help_lists_own_and_common_options_separately(line: Line, command: str) 
     [("90", 90), ("0", 0), ("1.5", 1.5), ("90s", 90), ("1m30s", 90), ("10 m", 600), ("500ms", 0.5)],
 )
 def test_a_timeout_is_seconds_or_a_duration(written: str, wanted: float) -> None:
-    assert seconds(*_ANY, written) == pytest.approx(wanted)
+    assert parse_duration_option(*_ANY, written) == pytest.approx(wanted)
 
 
 @pytest.mark.parametrize("written", ["soon", "-1", "nan", "inf", "1w", ""])
@@ -122,12 +122,12 @@ def test_invalid_timeout_is_refused_with_an_example(line: Line, written: str) ->
 
 @pytest.mark.parametrize("written", ["3", "v3", "V3"])
 def test_version_is_accepted_as_status_shows_it(line: Line, written: str) -> None:
-    assert version_or_name(*_ANY, written) == 3
+    assert parse_version_or_name(*_ANY, written) == 3
     assert line("rollback", "db", "--to", written)
 
 
 def test_rollback_target_may_be_a_docker_secrets_name(line: Line) -> None:
-    assert version_or_name(*_ANY, "db_v3") == "db_v3"
+    assert parse_version_or_name(*_ANY, "db_v3") == "db_v3"
     assert line("rollback", "db", "--to", "db_v3")
 
 

@@ -15,7 +15,7 @@ from click.testing import CliRunner, Result
 from bridge.cli import cli
 from bridge.cli.evidence import NoEvidence, _signature_notes
 from bridge.errors import VaultUnreachable
-from bridge.evidence.chain import Verdict
+from bridge.evidence.chain import ChainVerdict
 from bridge.model.stored.audit_head import AUDIT
 from tests.unit.evidence.audit_scenes import DAY, RECORDS, START, record
 from tests.unit.evidence.chains import chained
@@ -82,7 +82,7 @@ def test_a_compressed_file_that_is_damaged_is_named(file: Path) -> None:
 )
 def test_note_says_how_many_records_are_signed(signed: int, words: str) -> None:
     records = tuple({"seq": number} for number in (1, 2, 3))
-    verdict = Verdict(records=records, faults=(), signed=signed)
+    verdict = ChainVerdict(records=records, faults=(), signed=signed)
     (note,) = _signature_notes(verdict, "Vault")
     assert note.removeprefix("the ") == words
     assert _signature_notes(verdict, "") == []

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from bridge.cli import cli
-from bridge.evidence.chain import Line, head_after, linked, verify
+from bridge.evidence.chain import Line, head_after, next_record, verify
 from tests.unit.evidence.audit_scenes import RECORDS
 from tests.unit.evidence.chains import chained
 from tests.unit.evidence.record_files import jsonl
@@ -44,7 +44,7 @@ def test_an_end_that_was_not_compared_is_exit_4_in_each_output(tmp_path, flags, 
 def _signed(key, version):
     signature = base64.b64encode(key.sign(HEAD.hash.encode())).decode()
     body = {"act": "signed", "instance": "default", "key": "transit/old"}
-    return linked(body | {"signature": f"vault:v{version}:{signature}"}, HEAD)
+    return next_record(body | {"signature": f"vault:v{version}:{signature}"}, HEAD)
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from bridge.cli import cli
 from bridge.cli.init import command, questions
 from bridge.config import load
 from bridge.errors import ConfigError
-from bridge.setup.stack import template
+from bridge.setup.stack import documented_stack_text
 from bridge.sidecar.guarding import is_guarded
 from bridge.sources.kv.source import KvPath
 from tests.unit.cli.init_options import ADDRESS, NONE
@@ -77,7 +77,7 @@ def test_invalid_answer_is_named_and_nothing_is_written(config: Path) -> None:
 def test_write_stack_writes_the_stack_and_proxy_rules(config: Path) -> None:
     result = _init(config, "--address", ADDRESS, "--ca", "/ca.pem", "--write-stack")
     assert result.exit_code == 0, result.output
-    assert config.with_name("bridge.yml").read_text() == template()
+    assert config.with_name("bridge.yml").read_text() == documented_stack_text()
     assert "frontend bridge" in config.with_name("haproxy.cfg").read_text()
     assert "image:" not in result.stdout
 
@@ -222,7 +222,7 @@ def test_own_config_names_change_only_with_the_content(written: Path) -> None:
     first = _own(written)
     assert first.exit_code == 0, first.output
     names = yaml.safe_load(first.stdout)
-    assert names["version"] == yaml.safe_load(template())["version"]
+    assert names["version"] == yaml.safe_load(documented_stack_text())["version"]
     assert list(names["configs"]) == ["bridge"]
     written.with_name("haproxy.cfg").write_text("rules\n")
     both = yaml.safe_load(_own(written).stdout)["configs"]
@@ -233,7 +233,7 @@ def test_own_config_names_change_only_with_the_content(written: Path) -> None:
     assert changed["proxy"] == both["proxy"]
     files = {key: names["file"] for key, names in changed.items()}
     assert files == {"bridge": f"./{written.name}", "proxy": "./haproxy.cfg"}
-    assert set(changed) <= set(yaml.safe_load(template())["configs"])
+    assert set(changed) <= set(yaml.safe_load(documented_stack_text())["configs"])
 
 
 def test_render_own_refuses_env_and_an_invalid_configuration(written: Path) -> None:

@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from bridge.cli import cli
-from bridge.model.reporting.events import EVENTS, EVERY_LINE, FIELDS, Event
+from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS, Event
 from bridge.runtime import logs
 from tests.support.log_lines import log_lines, must_be_log_lines
 
@@ -53,15 +53,16 @@ def test_every_logged_field_is_documented() -> None:
 
 def test_table_covers_all_events_and_their_fields() -> None:
     assert set(EVENTS) == set(Event)
-    named = {field for about in EVENTS.values() for field in about.has} | set(EVERY_LINE)
+    named = {field for about in EVENTS.values() for field in about.has} | set(COMMON_FIELDS)
     assert named <= FIELDS.keys()
 
 
 def test_each_line_names_its_instance_and_bridge(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logs, "_own", {})  # process-wide, and other tests expect it empty
+    # process-wide, and other tests expect it empty
+    monkeypatch.setattr(logs, "_identity_fields", {})
     stream = io.StringIO()
     logs.configure(stream)
-    logs.identify("shop", "manager-1")
+    logs.bind_identity("shop", "manager-1")
     logs.logger().info(Event.LEADS)
     must_be_log_lines(stream.getvalue())
     (line,) = log_lines(stream.getvalue())

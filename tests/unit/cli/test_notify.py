@@ -30,7 +30,8 @@ def inbox() -> Iterator[WebInbox]:
 
 @pytest.fixture(autouse=True)
 def nameless(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logs, "_own", {})  # commands set the log's process-wide identity
+    # commands set the log's process-wide identity
+    monkeypatch.setattr(logs, "_identity_fields", {})
 
 
 def _config(folder: Path, *urls: str) -> str:

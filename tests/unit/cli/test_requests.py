@@ -16,11 +16,11 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Until
+from bridge.model.stored.requests import WaitUntil
 from bridge.operate import follow as follow_wish
 from bridge.operate import requests
-from bridge.operate.follow import NotFollowed
-from bridge.operate.requests import Operator, WishRefused
+from bridge.operate.follow import RequestTimedOut
+from bridge.operate.requests import Operator, RequestRefused
 from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 from tests.support.builders import desired_of, generation_secret, leased
@@ -52,7 +52,7 @@ class _Operator:
     def __init__(self) -> None:
         self.asked: tuple[str, tuple[Any, ...]] = ("", ())
         self.more: dict[str, Any] = {}
-        self.followed: tuple[str, float, Until] | None = None
+        self.followed: tuple[str, float, WaitUntil] | None = None
         self.trouble: Exception | None = None
         self.plan = Plan(chains=(), holds=(), conditions=())
 
@@ -73,7 +73,7 @@ class _Operator:
         name: str,
         timeout: float,
         *,
-        until: Until,
+        until: WaitUntil,
         tell: Any,
         **_: Any,
     ) -> Plan:
@@ -94,7 +94,7 @@ def operator(monkeypatch: pytest.MonkeyPatch) -> _Operator:
     configuration = Configuration(desired_of("api"), servers)
     monkeypatch.setattr(Options, "load", lambda _options, **_: configuration)
     monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, **_: recorder)
-    monkeypatch.setattr(follow_wish, "follow", recorder.follow)
+    monkeypatch.setattr(follow_wish, "wait_for_request", recorder.follow)
     return recorder
 
 
@@ -117,7 +117,7 @@ def test_command_passes_its_arguments_to_the_operator(
 def test_a_command_waits_until_services_are_rolled(operator: _Operator, command: str) -> None:
     result = _run(command, "--wait", "db", "--timeout", "90s")
     assert result.output == "It is asked for.\nWaiting for it.\nDone.\n"
-    assert operator.followed == ("db", 90.0, Until.ROLLED)
+    assert operator.followed == ("db", 90.0, WaitUntil.ROLLED)
 
 
 @pytest.mark.parametrize("command", ["pause", "forget"])
@@ -127,7 +127,7 @@ def test_pause_and_forget_have_no_wait_option(operator: _Operator, command: str)
 
 def test_rotate_can_wait_until_the_former_credential_is_invalid(operator: _Operator) -> None:
     assert "no longer valid" in _run("rotate", "--wait=ended", "db").output
-    assert operator.followed == ("db", 600.0, Until.ENDED)
+    assert operator.followed == ("db", 600.0, WaitUntil.ENDED)
 
 
 @pytest.mark.parametrize("wait", [False, True])
@@ -137,14 +137,14 @@ def test_json_prints_a_single_document(operator: _Operator, wait: bool) -> None:
 
 
 def test_json_is_printed_even_if_waiting_fails(operator: _Operator) -> None:
-    operator.trouble = NotFollowed("not in time")
+    operator.trouble = RequestTimedOut("not in time")
     result = _run("retry", "db", "--json", "--wait")
     assert result.exception is operator.trouble
     assert json.loads(result.output) == {"asked": "It is asked for.", "done": False}
 
 
 def test_done_is_not_printed_if_waiting_fails(operator: _Operator) -> None:
-    operator.trouble = NotFollowed("not in time")
+    operator.trouble = RequestTimedOut("not in time")
     assert _run("retry", "db", "--wait").output == "It is asked for.\nWaiting for it.\n"
 
 
@@ -205,7 +205,7 @@ def test_revoke_first_is_refused_during_a_pause(paused: str) -> None:
     write_state(cast("Swarm", swarm), desired.instance, {}, {})
     operator = Operator(cast("Swarm", swarm), desired)
     operator.pause(paused, "a freeze")
-    with pytest.raises(WishRefused, match="a freeze") as refused:
+    with pytest.raises(RequestRefused, match="a freeze") as refused:
         operator.rotate("db", "", at_once=False, first=True)
     assert refused.value.hint == f"run `vault-bridge resume{' db' if paused else ''}` first"
     operator.rotate("db", "", at_once=True, first=False)

@@ -4,9 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.cli.wait.follow import conclusion, follow
+from bridge.cli.wait.follow import closing_lines, poll_until_final
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, judge_absence
+from bridge.report.vault_status.verdict import (
+    InstanceDocuments,
+    WaitGoal,
+    WaitResult,
+    WaitVerdict,
+    absent_bridge_verdict,
+)
 from tests.unit.report.wait_scenes import BEAT
 
 ERROR = "is the engine running?"
@@ -20,13 +26,13 @@ def test_the_error_of_an_absent_bridge(state, absence, is_named):
 
     def poll():
         age = sum(pauses)
-        away = Instance(
+        away = InstanceDocuments(
             folder="f", heartbeat=heartbeat, age=age, answered=True, index=None, secrets={}
         )
-        verdict = judge_absence(away) if age < absence else Verdict(Result.DONE, "")
+        verdict = absent_bridge_verdict(away) if age < absence else WaitVerdict(WaitResult.DONE, "")
         return {("default", ""): verdict}
 
-    verdicts = follow(poll, 600.0, lines.append, lambda: sum(pauses), pauses.append)
-    lines += conclusion(Goal("secret/db", Version(1, ""), None), verdicts)
+    verdicts = poll_until_final(poll, 600.0, lines.append, lambda: sum(pauses), pauses.append)
+    lines += closing_lines(WaitGoal("secret/db", Version(1, ""), None), verdicts)
     assert "restart" in lines[0]
     assert (ERROR in "\n".join(lines)) == is_named

@@ -2,22 +2,26 @@
 
 import pytest
 
-from bridge.cli.wait.follow import follow
-from bridge.report.vault_status.verdict import Result, Verdict
+from bridge.cli.wait.follow import poll_until_final
+from bridge.report.vault_status.verdict import WaitResult, WaitVerdict
 
 
 @pytest.mark.parametrize(
     ("is_default", "advances", "result"),
-    [(True, True, Result.DONE), (True, False, Result.ROLLING), (False, True, Result.ROLLING)],
+    [
+        (True, True, WaitResult.DONE),
+        (True, False, WaitResult.ROLLING),
+        (False, True, WaitResult.ROLLING),
+    ],
 )
 def test_a_proof_of_two_minutes_and_a_timeout_of_one(is_default, advances, result):
     pauses = []
 
     def poll():
-        state = Result.DONE if sum(pauses) > 120 else Result.ROLLING
-        return {("default", "db"): Verdict(state, "", advances=advances)}
+        state = WaitResult.DONE if sum(pauses) > 120 else WaitResult.ROLLING
+        return {("default", "db"): WaitVerdict(state, "", is_advancing=advances)}
 
-    verdicts = follow(
+    verdicts = poll_until_final(
         poll, 60.0, print, lambda: sum(pauses), pauses.append, outlasts_rollouts=is_default
     )
     assert verdicts["default", "db"].result == result

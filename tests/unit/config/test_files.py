@@ -86,7 +86,7 @@ def test_a_file_counts_for_the_age_by_its_field_unless_rotates_is_given(tmp_path
         "schema": {"field": "schema", "rotates": False},
     }
     (secret,) = loaded(tmp_path, {"kv": KV, "files": files}).desired.secrets
-    assert secret.ageless_files == {"login", "host", "schema"}
+    assert secret.never_rotated_files == {"login", "host", "schema"}
 
 
 def test_former_names_and_stack_keys_lead_render_to_each_file(tmp_path):

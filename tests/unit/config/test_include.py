@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from bridge.config import Configuration, load
-from bridge.config.include import read_whole
-from bridge.config.one_file import one_file, written
+from bridge.config.include import read_with_includes
+from bridge.config.one_file import merged_configuration, to_yaml
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import FileFields
 from tests.unit.config.samples import ROOT
@@ -97,7 +97,7 @@ def test_errors_are_reported_in_the_file_that_has_them(files: Files) -> None:
     (twice,) = (line for line in problems if "given twice" in line)
     assert "`services`" in twice  # how to join two entries
     a = str(files.main.parent / "conf.d/a.yaml")
-    assert read_whole(str(files.main)).place_of("secrets.conf.kv") == (a, 3)
+    assert read_with_includes(str(files.main)).file_and_line("secrets.conf.kv") == (a, 3)
 
 
 def test_defaults_fill_absent_keys(files: Files) -> None:
@@ -124,7 +124,7 @@ def test_the_merged_file_loads_to_an_equal_configuration(
     files.write("conf.d/a.yaml", LEASED)
     files.write("conf.d/b.yaml", OTHER)
     wanted = files.load(**(environ or {}))
-    text = written(one_file(str(files.main), environ))
+    text = to_yaml(merged_configuration(str(files.main), environ))
     assert ("settle_max: 5m" in text) == (environ is not None)
     assert "bake" not in text  # written out, it would no longer follow health checks
     files.write("bridge.yaml", text)
@@ -134,8 +134,8 @@ def test_the_merged_file_loads_to_an_equal_configuration(
 
 def test_the_resolved_example_loads_to_an_equal_configuration(tmp_path: Path) -> None:
     example = ROOT / "config" / "bridge.example.yaml"
-    whole: dict[str, Any] = one_file(str(example), {})
-    (tmp_path / "bridge.yaml").write_text(written(whole))
+    whole: dict[str, Any] = merged_configuration(str(example), {})
+    (tmp_path / "bridge.yaml").write_text(to_yaml(whole))
     resolved = load(str(tmp_path / "bridge.yaml"), {})
     assert resolved.desired == load(str(example), {}).desired
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.report.policy import creds_rules, rules_of
+from bridge.report.policy import all_bridge_rules, creds_rules
 from tests.unit.config.samples import CANARY, Read
 
 _BASE = """\
@@ -60,7 +60,7 @@ def test_the_policy_allows_only_parameters_that_can_be_sent(tmp_path: Path) -> N
     names = {"common_name": "a", "alt_names": ("b",), "ip_sans": ("::1",), "uri_sans": ("c:d",)}
     options = {"ttl": 1, "exclude_cn_from_sans": True, "private_key_format": "pkcs8"}
     every_key = replace(read.desired.secrets[0].source, **names, **options)  # type: ignore[type-var]
-    own = rules_of(read.desired, read.settings.vault)
+    own = all_bridge_rules(read.desired, read.settings.vault)
     granted = {r.path: (r.capabilities, r.parameters) for r in own if r.path[0] in "pk"}
     assert granted == {
         "pki/roles/web": (("read",), ()),

@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
-from bridge.config import SwarmPart, json_schema, load, load_swarm
-from bridge.config.rules import contradictions
-from bridge.config.yaml_file import Source
+from bridge.config import SwarmOnlyConfig, json_schema, load, load_swarm
+from bridge.config.rules import cross_key_errors
+from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError
 from bridge.keys.values import Duration, Mode
 from bridge.model.configuration.desired import (
@@ -402,7 +402,7 @@ def test_conflicts_between_secrets_are_found_in_linear_time() -> None:
             f"s{n}": _Counted(static={"mount": "d", "roles": [f"r{n}"]}, format="json")
             for n in range(count)
         }
-        assert contradictions(Source(file="", data={"secrets": secrets})) == []
+        assert cross_key_errors(YamlDocument(file="", data={"secrets": secrets})) == []
         return _Counted.reads
 
     assert reads(100) == 10 * reads(10)
@@ -593,7 +593,7 @@ def test_instance_and_docker_load_despite_errors_elsewhere(read: Read) -> None:
     """They do not load if the error may concern one of these two keys."""
     swarm = "instance: prod\ndocker: {host: 'unix:///x', ca_file: ca.pem}\n"
 
-    def part(text: str) -> SwarmPart:
+    def part(text: str) -> SwarmOnlyConfig:
         with pytest.raises(ConfigError) as raised:
             read(text)
         return load_swarm(str(read.file), {}, raised.value)
@@ -675,7 +675,10 @@ secrets:
 """
     desired = read(text).desired
     assert desired.rollout.waves == (("a",), ("b", "c_*"))
-    assert (desired.rollout.most_in_flight(8), desired.rollout.most_in_flight(1)) == (2, 1)
+    assert (
+        desired.rollout.max_services_in_flight(8),
+        desired.rollout.max_services_in_flight(1),
+    ) == (2, 1)
     assert [secret.waves for secret in desired.secrets] == [None, (("z",),), ()]
     (refused,) = read.refused(f"{BASE}\nrollout: {{max_in_flight: 0%}}")
     assert "25%" in refused

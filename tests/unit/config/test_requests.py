@@ -38,5 +38,5 @@ def test_the_bridge_cannot_write_its_own_requests(tmp_path, prefix):
 def test_a_tree_above_the_folder_mirrors_no_request(tmp_path):
     trees = [{"kv": {"mount": "secret", "prefix": "/"}, "name": "t_{path}", "format": "json"}]
     (tree,) = loaded(tmp_path, trees=trees).desired.trees
-    assert not tree.has("bridge-requests/default")
-    assert tree.has("bridge-requests-2/default")
+    assert not tree.includes("bridge-requests/default")
+    assert tree.includes("bridge-requests-2/default")

@@ -9,7 +9,7 @@ import pytest
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import Content, Format, Tree
-from bridge.report.policy.rules import rules_of
+from bridge.report.policy.rules import all_bridge_rules
 from bridge.sources.kv.source import KvPrefix
 
 _BASE = """\
@@ -48,7 +48,7 @@ def test_a_tree_has_the_keys_of_a_secret_and_its_own(tmp_path: Path) -> None:
     )
     rules = {
         rule.path: rule.capabilities
-        for rule in rules_of(configuration.desired, configuration.settings.vault)
+        for rule in all_bridge_rules(configuration.desired, configuration.settings.vault)
     }
     assert rules["secret/metadata/apps/shop/*"] == ("list", "read")
     assert rules["secret/data/apps/shop/*"] == ("read",)

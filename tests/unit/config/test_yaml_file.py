@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from bridge.cli import cli
 from bridge.config import include, load, yaml_parser
-from bridge.config.yaml_file import read, read_any
+from bridge.config.yaml_file import parse_yaml_text, read
 from bridge.errors import ConfigError
 from tests.support.lab import ROOT
 
@@ -51,7 +51,7 @@ def test_data_dumped_by_pyyaml_reads_back(
     text = yaml.safe_dump(
         data, default_flow_style=flow, default_style=style, width=width, allow_unicode=True
     )
-    assert read_any("f", text.replace("\n", newline)).data == data
+    assert parse_yaml_text("f", text.replace("\n", newline)).data == data
 
 
 _PIECES = st.sampled_from(
@@ -102,7 +102,7 @@ _ROWS = st.lists(st.tuples(st.integers(0, 2), st.lists(_PIECES, max_size=5)), ma
 @example("%YAML 1.1\n---\na: b\n")
 def test_any_text_is_refused_or_read_as_pyyaml_reads_it(text: str) -> None:
     try:
-        source = read_any("f", text)
+        source = parse_yaml_text("f", text)
         expected = yaml.load(text, yaml.CSafeLoader)
     except (ConfigError, yaml.YAMLError):
         return
@@ -119,12 +119,12 @@ def test_any_text_is_refused_or_read_as_pyyaml_reads_it(text: str) -> None:
     ],
 )
 def test_anchors_and_merge_keys(text):
-    source = read_any("f", text)
+    source = parse_yaml_text("f", text)
     assert (source.problems, source.data) == ([], yaml.safe_load(text))
 
 
 def test_an_alias_is_a_copy_with_the_lines_of_its_anchor():
-    source = read_any("f", "a: &a\n  k: [1]\n  j: 1\nb: &b\n  j: 2\n  <<: *a\nc: *b\n---\n")
+    source = parse_yaml_text("f", "a: &a\n  k: [1]\n  j: 1\nb: &b\n  j: 2\n  <<: *a\nc: *b\n---\n")
     assert source.data["c"]["k"] is not source.data["a"]["k"]
     assert [source.line(key) for key in [("c",), ("c", "k", 0), ("c", "j")]] == [7, 2, 5]
 
@@ -179,7 +179,7 @@ def test_the_shown_configuration_loads_again(tmp_path, flags):
 
 def test_json_with_tabs_and_surrogate_pairs():
     data = {"a": ["🔑", "\\ud83d\\udd11"]}
-    assert read_any("f", json.dumps(data, indent="\t")).data == data
+    assert parse_yaml_text("f", json.dumps(data, indent="\t")).data == data
 
 
 def test_line_numbers_are_computed_lazily() -> None:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from bridge.decide.status.advice import next_steps
-from bridge.model.advice.words import in_words
+from bridge.decide.status.advice import advice_steps_for
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -15,7 +15,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.operate.requests import Operator
-from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.projection import build_status_documents
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of
@@ -65,7 +65,11 @@ class Shop(Bench):
     @property
     def former_value(self):
         """The former value's state in the status in Vault; `wait --until unused` goes by it."""
-        return project(self.desired, self.look_at_all(), self.plan).documents["secrets/db"].former
+        return (
+            build_status_documents(self.desired, self.look_at_all(), self.plan)
+            .documents["secrets/db"]
+            .former
+        )
 
     @property
     def holds(self):
@@ -73,4 +77,4 @@ class Shop(Bench):
 
     def to_do(self, reason):
         (condition,) = self.plan.conditions
-        return in_words(next_steps(condition, reason), "db")
+        return format_steps(advice_steps_for(condition, reason), "db")

@@ -11,10 +11,10 @@ from bridge.errors import Exit, SwarmRefused
 from bridge.model.configuration.desired import Content, Format, LeaseRules
 from bridge.model.configuration.window import Window
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.copies import Copy, removed_versions, write_copy
-from bridge.model.swarm.service import STACK
+from bridge.model.stored.copies import LabelCopy, removed_versions, write_copy
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
-from bridge.operate.requests import Operator, WishRefused
+from bridge.operate.requests import Operator, RequestRefused
 from bridge.report.status.exits import exit_code
 from bridge.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole
@@ -264,7 +264,7 @@ def test_the_loss_of_the_rollback_target_is_reported_and_a_rollback_refused(on_a
     assert shop.condition.state == State.SYNCED
     assert "db_v1" in shop.condition.message
     for to in (None, 1):
-        with pytest.raises(WishRefused):
+        with pytest.raises(RequestRefused):
             shop.ask("rollback", to)
 
 
@@ -304,7 +304,7 @@ def test_removed_versions_are_pruned_like_others():
     shop.clean_up()
     for password in ("p2", "p3", "p4"):
         shop.rotate(password)
-    assert [version.docker_name for version in shop.look().mirrors] == ["db_v3", "db_v4"]
+    assert [version.docker_name for version in shop.look().versions] == ["db_v3", "db_v4"]
     assert not shop.condition.message
 
 
@@ -396,7 +396,7 @@ def test_nothing_is_revoked_first_while_a_lost_state_holds_the_replacement():
     shop = LeasedShop()
     shop.swarm.remove_configs()
     operator = Operator(shop.swarm, shop.desired, clock=shop.clock)
-    with pytest.raises(WishRefused):
+    with pytest.raises(RequestRefused):
         operator.rotate("db", "", at_once=True, first=True)
     assert not shop.look().has_state
 
@@ -430,11 +430,11 @@ def test_labels_of_others_outlast_a_switch_that_is_cut_short(write):
     shop.write("p2")
     while "db_v2" not in shop.names or not shop.version("db_v2").good:
         shop.seconds_pass(1)
-    shop.relabel("db", {**shop.labels("db"), TEAMS: "shop", STACK: "shop"})
+    shop.relabel("db", {**shop.labels("db"), TEAMS: "shop", STACK_LABEL: "shop"})
     shop.cycle_with_trouble(write, done=True, error=Crash())
     shop.cycles_come_to_rest()
     assert (shop.alias, shop.labels("db").get(TEAMS)) == ("p2", "shop")
-    assert STACK not in shop.labels("db")
+    assert STACK_LABEL not in shop.labels("db")
 
 
 @pytest.mark.parametrize("withdrawn", [False, True])
@@ -472,7 +472,9 @@ def _keeper(text):
 
 def _copy(revision=0, **labels):
     version = secret_of(1)
-    return write_copy(Copy("gone", "db_v1", 1.0, {**version.labels, **labels}, revision=revision))
+    return write_copy(
+        LabelCopy("gone", "db_v1", 1.0, {**version.labels, **labels}, revision=revision)
+    )
 
 
 def test_the_latest_copy_stands_for_a_removed_version():

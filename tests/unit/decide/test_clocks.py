@@ -8,14 +8,20 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
-from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
+from bridge.model.cycle.actions import (
+    Annotate,
+    CredentialStep,
+    MintGeneration,
+    RollService,
+    TendGeneration,
+)
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import ROLL
@@ -26,6 +32,7 @@ from tests.support.builders import (
     desired_of,
     document,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
@@ -33,7 +40,6 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
-    tended,
     wanted,
     world_of,
 )
@@ -52,8 +58,8 @@ def _after_step(desired: Desired, world: At, step: float, later: float) -> Plan:
     Args:
         world: Returns the world at the time of a read. Its labels and dates do not move.
     """
-    memory = remember(desired, Memory(), world(NOW), (), NOW)
-    memory = remember(desired, memory, world(NOW + WATCHED), (), NOW + WATCHED).moved(step)
+    memory = next_memory(desired, Memory(), world(NOW), (), NOW)
+    memory = next_memory(desired, memory, world(NOW + WATCHED), (), NOW + WATCHED).shifted(step)
     return decide(desired, world(NOW + later + step), memory, NOW + later + step)
 
 
@@ -114,8 +120,8 @@ def test_a_lost_node_counts_until_overlap_max_is_over(step: float) -> None:
         return replace(base, swarm=replace(base.swarm, tasks=tasks))
 
     desired = desired_of(secrets=[secret])
-    assert "db_v1" not in tended(_after_step(desired, world, step, 990.0))
-    assert tended(_after_step(desired, world, step, 1001.0))["db_v1"] == ["RETIRE", "SHORTEN"]
+    assert "db_v1" not in lease_steps(_after_step(desired, world, step, 990.0))
+    assert lease_steps(_after_step(desired, world, step, 1001.0))["db_v1"] == ["RETIRE", "SHORTEN"]
 
 
 @STEPS
@@ -128,19 +134,19 @@ def test_a_static_role_is_rotated_after_its_grace(step: float) -> None:
     desired = static.configured()
     grace = desired.secrets[0].lease.grace
 
-    def steps(later: float) -> list[Tend]:
+    def steps(later: float) -> list[CredentialStep]:
         plan = _after_step(desired, lambda _at: base_world, step, later)
         return [action.step for action in actions_of(plan, TendGeneration)]
 
     assert steps(grace - 1) == []
-    assert steps(grace + 1) == [Tend.ROTATE]
+    assert steps(grace + 1) == [CredentialStep.ROTATE]
 
 
 @STEPS
 def test_the_next_generation_after_a_failed_one_is_made_in_time(step: float) -> None:
     secret = leased("api")
-    mark = Quarantine(By.FAILURE, timestamp(NOW), "it failed").write()
-    world = _leased_at(secret, {}, {aside_label("id-api"): mark}, on="db_v1")
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW), "it failed").write()
+    world = _leased_at(secret, {}, {quarantine_label_name("id-api"): mark}, on="db_v1")
     desired = desired_of(secrets=[secret], rollout=Rollout(timeout=100.0))
     for later, issued in ((90.0, 0), (101.0, 1)):
         plan = _after_step(desired, world, step, later)
@@ -189,6 +195,6 @@ def test_another_credential_of_a_service_is_not_waited_for_for_hours(step: float
         return replace(base, vault=vault, swarm=swarm)
 
     desired = desired_of(secrets=[secret, other])
-    memory = remember(desired, Memory(), world(NOW), (), NOW)
+    memory = next_memory(desired, Memory(), world(NOW), (), NOW)
     plan = decide(desired, world(NOW + 61), memory, NOW + 61)
     assert [s.to_name for a in actions_of(plan, RollService) for s in a.swaps] == ["key_v1"]

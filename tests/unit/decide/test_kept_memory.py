@@ -16,7 +16,7 @@ from bridge.decide.cycle import decide
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from tests.bench.growth import interns
 from tests.bench.stubs import EngineStub, configuration
@@ -51,11 +51,11 @@ def test_view_takes_little_more_memory_than_the_engines_answer(tmp_path: Path) -
     file = configuration(tmp_path, COUNT, SERVICES, vault={"address": "https://v:8200"})
     desired, vault = load(str(file), {}).desired, VaultView(as_of=NOW, paths={})
     swarm = cast("Swarm", engine)
-    decide(desired, World(vault, look_at_swarm(swarm, "default", NOW)), Memory(), NOW)
+    decide(desired, World(vault, read_swarm_view(swarm, "default", NOW)), Memory(), NOW)
     gc.collect()
     tracemalloc.start()
     try:
-        world = World(vault, look_at_swarm(swarm, "default", NOW))
+        world = World(vault, read_swarm_view(swarm, "default", NOW))
         plan = decide(desired, world, Memory(), NOW)
         gc.collect()
         traces = tracemalloc.take_snapshot().traces
@@ -65,5 +65,5 @@ def test_view_takes_little_more_memory_than_the_engines_answer(tmp_path: Path) -
     kept = sum(
         trace.size for trace in traces if trace.size < 2**20 or not interns(trace.traceback[-1])
     )
-    assert len(plan.conditions) == len(world.swarm.mirrors) == COUNT
+    assert len(plan.conditions) == len(world.swarm.versions) == COUNT
     assert kept < MOST * engine.length, kept / engine.length

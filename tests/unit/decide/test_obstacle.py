@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.commands.awaited import next_held_by, obstacle
+from bridge.decide.commands.pending_work import why_next_credential_waits, why_request_waits
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import Service
-from tests.support.builders import BORN, document, secret_of, service_of, task_of, world_of
+from tests.support.builders import PATH_CREATED, document, secret_of, service_of, task_of, world_of
 
 IDLE = service_of("api")
 NOTHING = Plan(chains=(), holds=(), conditions=())
@@ -36,8 +36,13 @@ def test_forget_reports_what_still_needs_the_versions(
 ) -> None:
     tasks = (task_of(service, "db_v1"),) if runs else ()
     swarm = world_of(document(1), [secret_of(1)], [service], tasks).swarm
-    reason = obstacle(
-        "db", OperatorRequest(do=Do.FORGET, at=BORN), swarm.mirrors, swarm, {}, NOTHING
+    reason = why_request_waits(
+        "db",
+        OperatorRequest(do=RequestCommand.FORGET, at=PATH_CREATED),
+        swarm.versions,
+        swarm,
+        {},
+        NOTHING,
     )
     assert expected in reason
     assert bool(expected) == bool(reason)
@@ -46,23 +51,30 @@ def test_forget_reports_what_still_needs_the_versions(
 @pytest.mark.parametrize(("paused", "command"), [("", "resume`"), ("db", "resume db`")])
 def test_no_credential_is_made_during_a_pause(paused: str, command: str) -> None:
     swarm = world_of(document(1), [secret_of(1)], []).swarm
-    held = replace(swarm, pauses={paused: Pause(BORN, "a freeze")})
-    rotate = OperatorRequest(do=Do.ROTATE, at=BORN)
-    assert f"a freeze; `vault-bridge {command}" in obstacle("db", rotate, (), held, {}, NOTHING)
-    assert not obstacle("db", rotate, (), swarm, {}, NOTHING)
-    assert not obstacle("db", OperatorRequest(do=Do.RETRY, at=BORN), (), held, {}, NOTHING)
+    held = replace(swarm, pauses={paused: Pause(PATH_CREATED, "a freeze")})
+    rotate = OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED)
+    assert f"a freeze; `vault-bridge {command}" in why_request_waits(
+        "db", rotate, (), held, {}, NOTHING
+    )
+    assert not why_request_waits("db", rotate, (), swarm, {}, NOTHING)
+    assert not why_request_waits(
+        "db", OperatorRequest(do=RequestCommand.RETRY, at=PATH_CREATED), (), held, {}, NOTHING
+    )
 
 
 def test_a_window_that_is_closed_holds_up_a_rotation_and_nothing_else() -> None:
     swarm = world_of(document(1), [secret_of(1)], []).swarm
     closed = Hold(secret="db", reason=Reason.WINDOW_CLOSED, message="the next window opens at 2")
     plan = replace(NOTHING, holds=(closed,))
-    rotate, resync = (OperatorRequest(do=do, at=BORN) for do in (Do.ROTATE, Do.RESYNC))
-    assert obstacle("db", rotate, (), swarm, {}, plan) == closed.message
-    assert not obstacle("db", resync, (), swarm, {}, plan)
-    assert not obstacle("web", rotate, (), swarm, {}, plan)
+    rotate, resync = (
+        OperatorRequest(do=do, at=PATH_CREATED)
+        for do in (RequestCommand.ROTATE, RequestCommand.RESYNC)
+    )
+    assert why_request_waits("db", rotate, (), swarm, {}, plan) == closed.message
+    assert not why_request_waits("db", resync, (), swarm, {}, plan)
+    assert not why_request_waits("web", rotate, (), swarm, {}, plan)
 
 
 def test_a_pause_holds_up_the_next_generation_after_a_retry() -> None:
-    swarm = replace(world_of(document(1)).swarm, pauses={"db": Pause(BORN, "a freeze")})
-    assert "a freeze; `vault-bridge resume db`" in next_held_by("db", swarm, NOTHING)
+    swarm = replace(world_of(document(1)).swarm, pauses={"db": Pause(PATH_CREATED, "a freeze")})
+    assert "a freeze; `vault-bridge resume db`" in why_next_credential_waits("db", swarm, NOTHING)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.configuration.desired import (
     Content,
     FileFields,
@@ -20,7 +20,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Reference
 from bridge.model.versions.labels import labels_of
-from bridge.model.versions.source import made_by_hand
+from bridge.model.versions.source import hand_made_identity
 from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
 from tests.unit.decide.files_shop import Shop
@@ -31,7 +31,7 @@ def test_a_plan_names_every_file():
     shop.vault.write("db", "p", user="u")
     world, now = shop.look_at_all(), shop.clock()
     plan = decide(shop.desired, world, shop.memory, now)
-    create, roll = foresee(shop.desired, world, plan, shop.memory, now).changes
+    create, roll = forecast_changes(shop.desired, world, plan, shop.memory, now).changes
     assert create.docker_secret == "db_user_v1"
     assert "with db_password_v1" in create.summary
     assert roll.summary.startswith("add db_user_v1, db_password_v1")
@@ -117,7 +117,9 @@ def test_former_names_are_replaced_also_after_a_deploy(entries, adopted):
     shop.write()
     references = []
     for _file, name in former:
-        labels = labels_of("default", name, made_by_hand(secret.source, 1.0)) if adopted else {}
+        labels = (
+            labels_of("default", name, hand_made_identity(secret.source, 1.0)) if adopted else {}
+        )
         secret_id = shop.swarm.create_secret(name, Concealed(b"old"), labels)
         references.append(Reference(secret_id=secret_id, secret_name=name, file_name=name).write())
     for _deploy in range(2):
@@ -295,7 +297,7 @@ def test_a_skipped_service_proves_no_file_that_it_does_not_have(gone):
     else:
         shop.swarm.edit(shop.service, lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
     shop.write(password="p2")
-    assert not shop.look().mirrors_of("default", "db")[0].good
+    assert not shop.look().versions_of("default", "db")[0].good
     assert (shop.plan.conditions[0].unused, shop.former_value) == ((), "in use")
 
 
@@ -346,7 +348,7 @@ def test_a_version_knows_the_rotation_that_brought_its_content(unseen, last, sin
         shop.vault.write("db", password)
     for _ in range(4):  # it is handed on after that version is pruned
         shop.write(password=last)
-        origin = shop.look().mirrors_of("default", "db")[0].since
+        origin = shop.look().versions_of("default", "db")[0].since
         assert (origin.version, origin.rotated) == since
 
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bridge.model.cycle.actions import Annotate
-from bridge.model.stored.marks import By, Quarantine, masked_marks
-from bridge.model.versions.labels import ASIDE
+from bridge.model.stored.marks import Quarantine, QuarantineCause, masked_marks
+from bridge.model.versions.labels import QUARANTINE
 from tests.support.builders import actions_of, desired_of, document, plan_of, secret_of, world_of
 
 
@@ -15,7 +15,7 @@ def notes(labels: dict[str, str]) -> list[Annotate]:
 
 def test_unmasked_mark_is_rewritten_once() -> None:
     why = 'a task reported: template: expansion:1: function "Hunter2" not defined'
-    labels = {ASIDE: Quarantine(By.FAILURE, "2026-11-02T00:00:00Z", why).write()}
+    labels = {QUARANTINE: Quarantine(QuarantineCause.FAILURE, "2026-11-02T00:00:00Z", why).write()}
     (note,) = notes(labels)
     assert not note.put  # it would bring back a mark that the same cycle drops
     assert notes(masked_marks(labels)) == []

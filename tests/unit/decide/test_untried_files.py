@@ -8,8 +8,8 @@ import pytest
 
 from bridge.model.configuration.probe import Probe
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
-from bridge.model.swarm.service import STACK
+from bridge.model.stored.marks import QuarantineCause
+from bridge.model.swarm.service import STACK_LABEL
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import Cluster
 from tests.support.fakes.store import with_count
@@ -28,7 +28,7 @@ class Split(Stack):
             self.swarm.workers["migrate"] = seconds
         self.count = 1 if is_job else 0
         self.migrate = self.swarm.deploy(
-            "migrate", 0, "pause", restart=restart, labels={STACK: "shop"}
+            "migrate", 0, "pause", restart=restart, labels={STACK_LABEL: "shop"}
         )
         self.deploy()
         self.seconds_pass(30 + seconds)
@@ -50,7 +50,7 @@ class Split(Stack):
 
     @property
     def is_good(self):
-        return bool(self.look().mirrors_of("default", "db")[0].good)
+        return bool(self.look().versions_of("default", "db")[0].good)
 
 
 @pytest.mark.parametrize("skips", [False, True])
@@ -98,7 +98,7 @@ def test_a_job_that_fails_on_its_own_file_takes_the_version_out_of_the_alias(mon
 
     monkeypatch.setattr(Cluster, "_fails", staticmethod(job_fails))
     stack.seconds_pass(60)
-    assert stack.look().mirrors_of("default", "db")[0].quarantines(By.FAILURE)
+    assert stack.look().versions_of("default", "db")[0].quarantines(QuarantineCause.FAILURE)
     assert (stack.alias, stack.condition.unused) == ("u p1", ())
 
 

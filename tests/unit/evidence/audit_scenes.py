@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from bridge.evidence.chain import Fault, Verdict
-from bridge.evidence.histories import History
+from bridge.evidence.chain import ChainFault, ChainVerdict
+from bridge.evidence.histories import SecretHistory
 from bridge.evidence.reader import RecordFilter
-from bridge.evidence.report import Report, page_of
-from bridge.model.text.times import instant, timestamp
+from bridge.evidence.report import AuditReport, page_of
+from bridge.model.text.times import parse_nanoseconds, timestamp
 
 DAY = 86400.0
-START = instant("2026-11-01T00:00:00Z") / 1e9
+START = parse_nanoseconds("2026-11-01T00:00:00Z") / 1e9
 
 
 def record(act: str, version: int, day: float, **more: Any) -> dict[str, Any]:
@@ -46,13 +46,13 @@ RECORDS = [
 ]
 
 
-def days(history: History) -> list[list[tuple[float, float | None]]]:
+def days(history: SecretHistory) -> list[list[tuple[float, float | None]]]:
     """Return each rotation's both-valid windows, in days."""
 
     def day(at: float | None) -> float | None:
         return None if at is None else (at - START) / DAY
 
-    by_rotation = (history.both_valid(number) for number in range(len(history.rotations)))
+    by_rotation = (history.overlaps_of(number) for number in range(len(history.rotations)))
     return [[(day(w.begin) or 0.0, day(w.end)) for w in windows] for windows in by_rotation]
 
 
@@ -94,13 +94,13 @@ def page_at(
     day: float,
     limits: dict[str, float | None] | None = None,
     wanted: RecordFilter = ALL,
-    faults: tuple[Fault, ...] = (),
+    faults: tuple[ChainFault, ...] = (),
 ) -> str:
     """Return the page that is made on a day."""
-    verdict = Verdict(records=tuple(records), faults=faults)
+    verdict = ChainVerdict(records=tuple(records), faults=faults)
     made_at = START + day * DAY
     return page_of(
-        Report(
+        AuditReport(
             verdict=verdict, wanted=wanted, limits=limits or {}, made=made_at, checked=["compared"]
         )
     )

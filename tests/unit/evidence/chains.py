@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from bridge.evidence.chain import head_after, linked
+from bridge.evidence.chain import head_after, next_record
 from bridge.model.stored.audit_head import AuditHead
 
 Record = dict[str, Any]
@@ -14,6 +14,6 @@ def chained(bodies: list[Record]) -> tuple[list[Record], AuditHead]:
     """Return the records of some contents, and the head."""
     head, records = AuditHead(), []
     for body in bodies:
-        records.append(linked(body, head))
+        records.append(next_record(body, head))
         head = head_after(records[-1], head)
     return records, head

@@ -13,7 +13,7 @@ from bridge.errors import ConfigError
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.stored.requests import Approval, Do, OperatorRequest, Pause
+from bridge.model.stored.requests import Approval, OperatorRequest, Pause, RequestCommand
 from bridge.report.policy.rules import policy_hcl
 from bridge.runtime.processes import this_account
 from bridge.sources.kv.kind import read_document
@@ -75,7 +75,7 @@ def test_version_author_is_read_from_vault_metadata() -> None:
 
 
 def test_stored_request_keeps_its_requester() -> None:
-    request = OperatorRequest(do=Do.RETRY, at="t", why="w", by="alice@desk")
+    request = OperatorRequest(do=RequestCommand.RETRY, at="t", why="w", by="alice@desk")
     assert OperatorRequest.read(request.write()) == request
     pause = Pause("t", "w", "alice@desk")
     assert Pause.read(pause.write()) == pause

@@ -11,11 +11,11 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from bridge.evidence.chain import Fault
+from bridge.evidence.chain import ChainFault
 from bridge.evidence.histories import histories_of
-from bridge.evidence.public_key import BadPublicKey, checks_with
+from bridge.evidence.public_key import BadPublicKey, signature_check_from_keys
 from bridge.evidence.reader import RecordFilter
-from bridge.evidence.report import COLUMNS, csv_of, row_of, who
+from bridge.evidence.report import COLUMNS, csv_of, describe_requester, row_of
 from tests.unit.evidence.audit_scenes import (
     ALICE,
     DAY,
@@ -33,9 +33,9 @@ from tests.unit.evidence.audit_scenes import (
 def test_a_history_has_ages_windows_and_how_failures_ended() -> None:
     (history,) = histories_of(RECORDS)
     assert [r.version for r in history.rotations] == [1, 2, 3]
-    assert [history.age_before(n) for n in range(3)] == [None, None, 42 * DAY]
+    assert [history.age_of_replaced_content(n) for n in range(3)] == [None, None, 42 * DAY]
     assert days(history) == [[], [(10, 11)], [(40, 40.5)]]
-    ended = history.ended_by(1, START + 11 * DAY)
+    ended = history.first_good_after_failure(1, START + 11 * DAY)
     assert ended
     assert ended.version == 3
 
@@ -301,7 +301,7 @@ def test_unread_policy_is_not_reported_as_unlimited() -> None:
 
 
 def test_page_lists_the_faults() -> None:
-    page = page_at([], 0, faults=(Fault("f:3", "record 3 was changed"),))
+    page = page_at([], 0, faults=(ChainFault("f:3", "record 3 was changed"),))
     assert "**No.**" in page
     assert "f:3: record 3 was changed" in page
 
@@ -349,7 +349,7 @@ ROTATE_ON = {
     ],
 )
 def test_requester_is_described(asked_by: object, words: str) -> None:
-    assert who(asked_by) == words
+    assert describe_requester(asked_by) == words
 
 
 def test_signatures_by_public_keys_of_each_type_that_vault_signs_with() -> None:
@@ -364,16 +364,16 @@ def test_signatures_by_public_keys_of_each_type_that_vault_signs_with() -> None:
     ]
     for key, signature in signed:
         form = Encoding.PEM, PublicFormat.SubjectPublicKeyInfo
-        check = checks_with(key.public_key().public_bytes(*form), "k")
+        check = signature_check_from_keys(key.public_key().public_bytes(*form), "k")
         written = f"vault:v1:{base64.b64encode(signature).decode()}"
         assert check(text.decode(), written) == ""
         assert check("g" * 64, written)
         assert check(text.decode(), "vault:v1:?")
     raw = one.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
-    check = checks_with(base64.b64encode(raw) + b"\n", "k")
+    check = signature_check_from_keys(base64.b64encode(raw) + b"\n", "k")
     assert check(text.decode(), f"vault:v1:{base64.b64encode(signed[0][1]).decode()}") == ""
     answer = {"data": {"keys": {"1": {"public_key": base64.b64encode(raw).decode()}}}}
-    check = checks_with(json.dumps(answer).encode(), "k")
+    check = signature_check_from_keys(json.dumps(answer).encode(), "k")
     assert check(text.decode(), f"vault:v1:{base64.b64encode(signed[0][1]).decode()}") == ""
     with pytest.raises(BadPublicKey):
-        checks_with(b"nothing", "k")
+        signature_check_from_keys(b"nothing", "k")

@@ -14,18 +14,18 @@ from typing import Any
 import pytest
 
 from bridge.errors import SwarmUnreachable, VaultUnreachable
-from bridge.evidence.auditor import Auditor, Unwritten, held_back
+from bridge.evidence.auditor import Auditor, PendingEvidence, plan_while_unwritable
 from bridge.evidence.chain import verify
 from bridge.evidence.reader import lines_of
 from bridge.evidence.records import Author
 from bridge.model.configuration.settings import AuditSettings, TransitKey
-from bridge.model.cycle.actions import CreateSecret, Tend, TendGeneration
+from bridge.model.cycle.actions import CreateSecret, CredentialStep, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.audit_head import AUDIT, AuditHead
-from bridge.model.stored.requests import Approval, Do, OperatorRequest, Pause
+from bridge.model.stored.requests import Approval, OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from tests.support.builders import NOW, PATH, document, identity, wanted
@@ -43,7 +43,7 @@ RENEW = TendGeneration(
     secret="db",
     secret_id="id1",
     docker_name="db_v1",
-    step=Tend.RENEW_LEASE,
+    step=CredentialStep.RENEW_LEASE,
     reason=Reason.LEASE_KEPT,
     why="its time has come",
 )
@@ -65,7 +65,7 @@ class _Scene:
         self.view = SwarmView(as_of=NOW, secrets=(), services=(), tasks=())
         self.auditor = self.make()
 
-    def make(self, bridge: str = "manager-1", unwritten: Unwritten | None = None) -> Auditor:
+    def make(self, bridge: str = "manager-1", unwritten: PendingEvidence | None = None) -> Auditor:
         return Auditor(
             self.settings,
             Author("default", bridge),
@@ -101,12 +101,12 @@ class _Scene:
         """Run a cycle in which some actions are done."""
         self.view = replace(self.view, audit=self.head, **changes)
         world = World(VaultView(as_of=NOW, paths={PATH: document(2)}), self.view)
-        plan = self.auditor.begin(world, ACTS if actions else NOTHING)
+        plan = self.auditor.begin_cycle(world, ACTS if actions else NOTHING)
         for action in actions:
-            if (action,) in plan.chains and not self.auditor.stops:
-                self.auditor.tell(Outcome(action, Result.DONE))
-        self.stopped = self.auditor.stops
-        self.auditor.end()
+            if (action,) in plan.chains and not self.auditor.must_stop_cycle:
+                self.auditor.record_outcome(Outcome(action, Result.DONE))
+        self.stopped = self.auditor.must_stop_cycle
+        self.auditor.finish_cycle()
         return plan
 
     def records(self) -> list[Mapping[str, Any]]:
@@ -150,10 +150,10 @@ def test_auditor_without_settings_does_nothing() -> None:
     world = World(
         VaultView(as_of=NOW, paths={}), SwarmView(as_of=NOW, secrets=(), services=(), tasks=())
     )
-    assert auditor.begin(world, ACTS) is ACTS
-    auditor.tell(Outcome(CREATE, Result.DONE))
-    auditor.end()
-    assert auditor.blocked == ""
+    assert auditor.begin_cycle(world, ACTS) is ACTS
+    auditor.record_outcome(Outcome(CREATE, Result.DONE))
+    auditor.finish_cycle()
+    assert auditor.blocking_reason == ""
 
 
 def test_disabling_evidence_lifts_its_hold(scene: _Scene) -> None:
@@ -192,7 +192,7 @@ def test_bridge_killed_before_writing_the_head_continues_from_its_file(scene: _S
 
 def test_regained_leadership_continues_from_the_head_in_the_swarm(scene: _Scene) -> None:
     scene.cycle(CREATE)
-    scene.auditor.forget()
+    scene.auditor.reset_to_swarm_head()
     scene.cycle(CREATE)
     assert [r["act"] for r in scene.records()] == ["leads", "mirrored", "leads", "mirrored"]
 
@@ -245,7 +245,7 @@ def test_unwritable_file_is_reported_and_holds_if_configured(scene: _Scene, *, h
 def test_records_that_wait_for_a_disk_survive_a_reload_and_another_file(scene: _Scene) -> None:
     """Somebody whose disk is full names another file, and reloads."""
     scene.cycle(CREATE)
-    kept = Unwritten()
+    kept = PendingEvidence()
     scene.auditor = scene.make(unwritten=kept)
     full, room = scene.file.with_name("audit.jsonl.1"), scene.file
     scene.file.rename(full)
@@ -282,7 +282,7 @@ def test_gap_after_a_restart_is_attributed_to_the_full_disk(scene: _Scene) -> No
 
 
 def test_the_chain_of_another_instance_is_its_own(tmp_path: Path) -> None:
-    kept = Unwritten(instance="other", head=AuditHead(seq=9, hash="x"))
+    kept = PendingEvidence(instance="other", head=AuditHead(seq=9, hash="x"))
     kept.offered.append(AuditHead().hash)
     scene = _Scene(tmp_path / "audit.jsonl")
     scene.auditor = scene.make(unwritten=kept)
@@ -305,9 +305,9 @@ def test_write_error_stops_the_cycle_but_renewals_continue(scene: _Scene) -> Non
 
 
 def test_held_back_plan_is_retried_soon() -> None:
-    held = held_back(replace(ACTS, wake_at=NOW + 60), "why", NOW)
+    held = plan_while_unwritable(replace(ACTS, wake_at=NOW + 60), "why", NOW)
     assert held.wake_at == NOW + 5
-    assert held_back(held, "why", NOW).holds == held.holds
+    assert plan_while_unwritable(held, "why", NOW).holds == held.holds
 
 
 def test_signatures_after_some_records_and_after_some_time(tmp_path: Path) -> None:
@@ -350,7 +350,9 @@ def test_signing_failure_blocks_nothing_and_is_retried(tmp_path: Path) -> None:
 
 def test_operator_requests_are_recorded_once(scene: _Scene) -> None:
     scene.cycle(CREATE)
-    request = OperatorRequest(do=Do.RETRY, at="2027-01-15T08:00:01Z", why="cured", by="alice@desk")
+    request = OperatorRequest(
+        do=RequestCommand.RETRY, at="2027-01-15T08:00:01Z", why="cured", by="alice@desk"
+    )
     pauses = {"db": Pause("2027-01-15T08:00:02Z", "freeze", "bob@desk")}
     approvals = {
         "db": Approval(
@@ -394,7 +396,7 @@ def test_renewals_are_recorded_where_they_fail(
     scene: _Scene, result: Result, *, recorded: bool
 ) -> None:
     scene.cycle(CREATE)
-    scene.auditor.tell(Outcome(RENEW, result, "no answer"))
+    scene.auditor.record_outcome(Outcome(RENEW, result, "no answer"))
     assert (len(scene.records()) == 3) == recorded
 
 
@@ -442,7 +444,7 @@ def test_leadership_lost_before_writing_the_head_continues_from_its_own_records(
     scene.swarm_down = True
     scene.cycle(CREATE)
     scene.swarm_down = False
-    scene.auditor.forget()
+    scene.auditor.reset_to_swarm_head()
     scene.cycle(CREATE)
     verdict = verify(lines_of("log", logged(scene)), scene.head)
     assert (verdict.faults, verdict.notes) == ((), ())
@@ -496,7 +498,7 @@ def test_leadership_lost_while_records_wait_for_the_disk_is_no_gap(scene: _Scene
     scene.cycle(CREATE)
     scene.file.rmdir()
     kept.rename(scene.file)
-    scene.auditor.forget()
+    scene.auditor.reset_to_swarm_head()
     scene.cycle(CREATE)
     assert scene.events() == ["audit_unwritable", "audit_writable"]
     assert [r["seq"] for r in scene.records()] == [1, 2, 3, 4, 5]

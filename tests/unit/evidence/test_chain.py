@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.evidence.chain import SIGNED, Line, head_after, linked, verify
+from bridge.evidence.chain import SIGNATURE_ACT, Line, head_after, next_record, verify
 from bridge.evidence.reader import RecordFilter, lines_of
 from bridge.model.stored.audit_head import AuditHead
 from tests.unit.evidence.chains import Record, chained
@@ -51,14 +51,14 @@ def test_any_tampering_is_found_at_its_first_line(
     elif how == "forge":  # the whole record, with a hash of its own
         body = {"act": "forged", "seq": at + 1, "previous": records[at]["previous"]}
         before = AuditHead(seq=at, hash=body["previous"])
-        changed[at] = linked({"act": "forged"}, before)
+        changed[at] = next_record({"act": "forged"}, before)
         wrong = min(at + 1, len(records) - 1)
     elif how == "drop":
         del changed[at]
         wrong = min(at, len(changed) - 1)
     elif how == "insert":
         before = AuditHead(seq=at, hash=records[at]["previous"])
-        changed.insert(at, linked({"act": "inserted"}, before))
+        changed.insert(at, next_record({"act": "inserted"}, before))
         wrong = at + 1
     else:
         del changed[at:]
@@ -111,12 +111,12 @@ def test_a_newer_record_than_the_head_is_noted() -> None:
     head = head_after(records[1], AuditHead())
     verdict = verify(lines(records), head)
     assert (verdict.faults, len(verdict.notes)) == ((), 1)
-    assert verify(lines(records), head_after(linked({"act": "x"}, AuditHead()), head)).faults
+    assert verify(lines(records), head_after(next_record({"act": "x"}, AuditHead()), head)).faults
 
 
 @pytest.mark.parametrize(("answer", "signed"), [("", 2), ("no", 0)])
 def test_signatures_are_of_the_hash_before(answer: str, signed: int) -> None:
-    records, head = chained([{"act": "a"}, {"act": SIGNED, "signature": "s"}, {"act": "b"}])
+    records, head = chained([{"act": "a"}, {"act": SIGNATURE_ACT, "signature": "s"}, {"act": "b"}])
     checked: list[tuple[str, str]] = []
 
     def check(text: str, signature: str) -> str:
@@ -134,16 +134,16 @@ def test_filter_selects_by_secret_service_and_time() -> None:
     record = {"secret": "db", "service": "api", "at": "2026-11-02T00:00:00Z"}
     day = 86400.0
     at = 1793577600.0
-    assert RecordFilter().takes(record)
-    assert RecordFilter("db", "api", at, at + day).takes(record)
+    assert RecordFilter().matches(record)
+    assert RecordFilter("db", "api", at, at + day).matches(record)
     wrong = (
         RecordFilter("x"),
         RecordFilter(service="x"),
         RecordFilter(since=at + day),
         RecordFilter(until=at),
     )
-    assert not any(wanted.takes(record) for wanted in wrong)
-    assert RecordFilter(service="web").takes({**record, "tasks": [{"service": "web"}]})
+    assert not any(wanted.matches(record) for wanted in wrong)
+    assert RecordFilter(service="web").matches({**record, "tasks": [{"service": "web"}]})
 
 
 def test_a_head_is_read_back_and_a_damaged_one_is_none() -> None:
@@ -174,10 +174,10 @@ def branched(*, begins: str) -> tuple[list[Record], list[Record], AuditHead]:
     records, head = chained([{"act": "leads", "bridge": "a"}, {"act": "mirrored", "bridge": "a"}])
     left, end = [], head
     for act in ("rolling", "converged", "good"):
-        left.append(linked({"act": act, "bridge": "a"}, end))
+        left.append(next_record({"act": act, "bridge": "a"}, end))
         end = head_after(left[-1], end)
     for act in (begins, "rolling"):
-        records.append(linked({"act": act, "bridge": "b"}, head))
+        records.append(next_record({"act": act, "bridge": "b"}, head))
         head = head_after(records[-1], head)
     return left, records, head
 

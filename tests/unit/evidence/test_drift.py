@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bridge.evidence.drift import DriftRecorder
-from bridge.evidence.overlap import Window, windows_of
+from bridge.evidence.overlap import Overlap, overlaps_from_records
 from bridge.evidence.records import Author
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
@@ -18,7 +18,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.swarm.spec import Swap
-from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 
@@ -53,7 +53,7 @@ class _Story:
 
     def observe(self, view: SwarmView) -> list[dict[str, Any]]:
         """Return the new records."""
-        records = list(self.others.look(self.former, view, self.since))
+        records = list(self.others.changes_by_others(self.former, view, self.since))
         self.records += records
         self.former = view
         self.now += 1
@@ -62,8 +62,8 @@ class _Story:
     def messages(self) -> list[str]:
         return [record["message"] for record in self.records]
 
-    def window(self) -> Window:
-        (window,) = windows_of(self.records)
+    def window(self) -> Overlap:
+        (window,) = overlaps_from_records(self.records)
         return window
 
 
@@ -131,7 +131,7 @@ def test_a_reference_that_is_taken_away_and_a_new_service_on_a_former_version() 
 
 def test_the_last_service_that_loses_a_secret_leaves_it_unused() -> None:
     api, web = ON_2
-    unread = (Unread("service", "id-old", "old", error="KeyError"),)
+    unread = (UnparsedObject("service", "id-old", "old", error="KeyError"),)
     story = _Story(_view(api, web), _view(service_of("api"), web), _view(service_of("api")))
     assert story.messages() == [
         "api does not have the secret any more",
@@ -163,7 +163,7 @@ def _rolls(story: _Story, result: Result = Result.DONE) -> None:
         reason=Reason.NEW_VERSION,
         why="w",
     )
-    story.others.know(Outcome(roll, result))
+    story.others.note_own_rollout(Outcome(roll, result))
 
 
 def test_a_roll_of_the_bridge_has_its_own_record() -> None:
@@ -211,7 +211,7 @@ def test_a_deploy_that_overtakes_the_bridges_update_is_recorded(results, is_drif
 
 
 def test_a_service_that_cannot_be_read_was_not_removed() -> None:
-    unread = (Unread("service", "id-api", "api", error="KeyError"),)
+    unread = (UnparsedObject("service", "id-api", "api", error="KeyError"),)
     assert _Story(_view(*ON_2), _view(ON_2[1], unread=unread)).records == []
     assert _Story(_view(*ON_2), _view(ON_2[1], unclear=frozenset({"id-api"}))).records == []
 
@@ -250,4 +250,6 @@ def test_a_period_lasts_although_the_deploy_had_no_task_yet(end: tuple[Any, ...]
         tasks = [{"service": "api", "version": number} for number in in_tasks]
         at = timestamp(NOW + second)
         records.append({**common, "at": at, "act": act, "version": version, "tasks": tasks})
-    assert [(period.begin, period.end) for period in windows_of(records)] == [(NOW, NOW + 3)]
+    assert [(period.begin, period.end) for period in overlaps_from_records(records)] == [
+        (NOW, NOW + 3)
+    ]

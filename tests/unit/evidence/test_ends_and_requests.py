@@ -7,21 +7,21 @@ from typing import Any
 
 import pytest
 
-from bridge.evidence.records import Author, acts_of
+from bridge.evidence.records import Author, records_of_outcome
 from bridge.model.cycle.actions import Action, Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.model.versions.labels import RETIRING
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    LIVES,
     NOW,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     desired_of,
     generation_secret,
@@ -38,14 +38,16 @@ OPERATOR = {"kind": "operator", **ALICE}
 
 
 def _record(action: Action, observed: World) -> dict[str, Any]:
-    (record,) = acts_of(Outcome(action, Result.DONE), Author("default", "b"), observed, NOW)
+    (record,) = records_of_outcome(
+        Outcome(action, Result.DONE), Author("default", "b"), observed, NOW
+    )
     return record
 
 
 def _vault_paths(by: tuple[tuple[str, str], ...] = ()) -> dict[Any, Any]:
     """Return Vault's paths, in which somebody wrote version 3 of ``GO`` a while ago."""
     version = KvVersion(timestamp(NOW - 50), created_by=by)
-    return {ROLE: LIVES, GO: KvDocument(timestamp(1.0), 3, {3: version})}
+    return {ROLE: ROLE_TTLS, GO: KvDocument(timestamp(1.0), 3, {3: version})}
 
 
 def _secret(issue: MintGeneration) -> DockerSecret:
@@ -85,7 +87,9 @@ def test_credential_due_only_by_age_is_attributed_to_the_schedule() -> None:
 
 
 def _rotate_request(*, first: bool) -> OperatorRequest:
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="it leaked", by="alice@desk")
+    request = OperatorRequest(
+        do=RequestCommand.ROTATE, at=timestamp(NOW), why="it leaked", by="alice@desk"
+    )
     return replace(request, to=1, at_once=True, first=first)
 
 

@@ -11,8 +11,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.evidence.auditor import Auditor, Unwritten
-from bridge.evidence.chain import Line, head_after, linked, verify
+from bridge.evidence.auditor import Auditor, PendingEvidence
+from bridge.evidence.chain import Line, head_after, next_record, verify
 from bridge.evidence.records import Author
 from bridge.model.configuration.settings import AuditSettings
 from bridge.model.cycle.world import World
@@ -46,7 +46,7 @@ def _part(before, day, bodies, **fields):
     """Return the records of a bridge that leads after some others."""
     records = []
     for body in ({"act": "leads", "at": _day(day), **fields}, *bodies):
-        records.append(linked(body, _head(records or before)))
+        records.append(next_record(body, _head(records or before)))
     return records
 
 
@@ -100,7 +100,7 @@ def test_only_a_period_without_the_loss_is_whole(option, day, code):
 @pytest.mark.parametrize("position", range(len(ALL)))
 def test_a_loss_hides_no_tampering(position):
     before, victim, after = ALL[:position], ALL[position], ALL[position + 1 :]
-    forged = linked({"act": "good"}, AuditHead(seq=victim["seq"] - 1, hash=victim["previous"]))
+    forged = next_record({"act": "good"}, AuditHead(seq=victim["seq"] - 1, hash=victim["previous"]))
 
     def verdict(*records):
         return _verify([*before, *records, *after], _head(AFTER))
@@ -124,7 +124,7 @@ def test_a_forged_loss_excuses_neither_a_cut_nor_itself(kept):
 
 
 def test_a_record_added_to_a_branch_leaves_its_own_time_unverified():
-    forged = linked(record("good", 9, 40), _head(BRANCH))
+    forged = next_record(record("good", 9, 40), _head(BRANCH))
     assert _verify([*ALL, forged], _head(AFTER)).for_period(START + 30 * DAY, None).unverified
 
 
@@ -132,7 +132,7 @@ def test_a_loss_excuses_no_missing_or_wrong_signature(tmp_path):
     key = tmp_path / "audit.pub"
     key.write_bytes(base64.b64encode(bytes(32)))
     assert run("-", "--public-key", str(key), stdin=jsonl(ALL)).exit_code == 3
-    signed = linked({"act": "signed", "at": _day(17)}, _head(BRANCH))
+    signed = next_record({"act": "signed", "at": _day(17)}, _head(BRANCH))
     assert _verify([*ALL, signed], _head(AFTER), check=lambda *_: "wrong").faults
 
 
@@ -172,7 +172,7 @@ class _Managers:
             signer=None,
             log=self.log,
             clock=lambda: START + self.day * DAY,
-            unwritten=self.unwritten.setdefault(host, Unwritten()),
+            unwritten=self.unwritten.setdefault(host, PendingEvidence()),
         )
         view = SwarmView(as_of=0, secrets=(), services=(), tasks=())
         auditor.observe(World(VaultView(as_of=0, paths={}), replace(view, audit=self.head)))
@@ -180,7 +180,7 @@ class _Managers:
         append = auditor._record  # noqa: SLF001 - the actions behind the records do not matter
         for body in _rotation(self.day, self.day):
             append(body | author)
-        auditor.end()
+        auditor.finish_cycle()
         if killed:
             append(record("pruned", 1, self.day + 1) | author)
             del self.unwritten[host]

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from bridge.decide.credentials.stage import tending
-from bridge.evidence.ends import end_fields, stuck_leases
-from bridge.model.cycle.actions import Annotate, MintGeneration, Tend
+from bridge.decide.credentials.stage import lease_action
+from bridge.evidence.invalidation import stuck_leases, validity_fields
+from bridge.model.cycle.actions import Annotate, CredentialStep, MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.user_place import USER_LEFT
+from bridge.model.stored.user_location import USER_LEFT
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import RETIRING
 from tests.support.builders import (
@@ -25,13 +25,13 @@ def test_a_user_that_is_left_has_no_confirmed_end():
     left = generation_secret(1, labels={USER_LEFT: "it moved", RETIRING: timestamp(NOW - 99)})
     lookups = {"db_v1": GenerationView(NOW, Gone(), Gone())}
     world = leased_world([left], [service_of("api", "db_v1")], lookups)
-    (version,) = world.swarm.mirrors
+    (version,) = world.swarm.versions
     plan = plan_of(DESIRED, world)
     assert [stuck for stuck, _ in stuck_leases(plan, world, NOW)] == [version]
 
     (issue,) = actions_of(plan, MintGeneration)
-    assert not end_fields(issue, [version], world).get("invalid")
-    release = tending(version, Tend.RELEASE, Reason.RETIRING, "")
-    mark = Annotate.on(version, reason=Reason.CREDENTIAL_ENDED, why="")
+    assert not validity_fields(issue, [version], world).get("invalid")
+    release = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "")
+    mark = Annotate.for_version(version, reason=Reason.CREDENTIAL_ENDED, why="")
     for action in (release, mark):
-        assert end_fields(action, [version], world) == {"unconfirmed": True}
+        assert validity_fields(action, [version], world) == {"unconfirmed": True}

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.evidence.append_only import AppendOnly
+from bridge.evidence.append_only import AppendOnlyFile
 from bridge.evidence.chain import verify
-from bridge.evidence.reader import lines_of, of_instance
+from bridge.evidence.reader import lines_of, lines_of_instance
 from bridge.evidence.report import csv_of
 from tests.support.texts import QUICK
 from tests.unit.evidence.audit_scenes import RECORDS
@@ -79,7 +79,7 @@ def test_no_record_is_not_whole(content):
 )
 def test_the_last_record_cannot_be_changed_so_that_it_is_skipped(old, new):
     *first, last = jsonl(WHOLE).splitlines()
-    assert verify(of_instance(lines_of("f", [*first, last.replace(old, new)]), "")).faults
+    assert verify(lines_of_instance(lines_of("f", [*first, last.replace(old, new)]), "")).faults
     assert run("-", stdin="\n".join([*first, last.replace(old, new)])).exit_code == 3
 
 
@@ -105,5 +105,5 @@ def test_a_field_of_any_type_is_reported_without_a_crash(place, key, value):
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file away")
 def test_a_file_that_root_creates_belongs_to_the_owner_of_the_folder(tmp_path):
     os.chown(tmp_path, 65532, 65532)
-    AppendOnly(str(tmp_path / "audit.jsonl")).append(b"{}")
+    AppendOnlyFile(str(tmp_path / "audit.jsonl")).append(b"{}")
     assert (tmp_path / "audit.jsonl").stat().st_uid == 65532

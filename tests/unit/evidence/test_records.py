@@ -8,21 +8,27 @@ from typing import Any
 
 import pytest
 
-from bridge.evidence.records import Author, acts_of, asked, is_recorded
+from bridge.evidence.records import Author, is_recorded, new_request_records, records_of_outcome
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
+    CredentialStep,
     NoteState,
     RollService,
-    Tend,
     TendGeneration,
     WakeUpdater,
 )
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine
-from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
+from bridge.model.stored.marks import Quarantine, QuarantineCause
+from bridge.model.stored.requests import (
+    Approval,
+    FileFieldsRequest,
+    OperatorRequest,
+    Pause,
+    RequestCommand,
+)
 from bridge.model.swarm.spec import Swap
 from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
@@ -32,7 +38,7 @@ from tests.support.builders import (
     generation_secret,
     identity,
     leased_world,
-    minted,
+    second_generation_action,
     secret_of,
     service_of,
     world_of,
@@ -54,7 +60,7 @@ ROLL: dict[str, Any] = {
 
 
 def _records(action: Action, world: World, result: Result = Result.DONE) -> list[dict[str, Any]]:
-    return list(acts_of(Outcome(action, result), AUTHOR, world, NOW))
+    return list(records_of_outcome(Outcome(action, result), AUTHOR, world, NOW))
 
 
 def _swap(secret: str = "db", to: int = 2, left: int = 1) -> Swap:
@@ -97,7 +103,9 @@ def test_rollback_belongs_to_the_version_that_it_leaves() -> None:
 
 
 def test_requested_rollback_names_the_operator() -> None:
-    quarantine = Quarantine(By.OPERATOR, "t", "an operator rolled back: it leaked").write()
+    quarantine = Quarantine(
+        QuarantineCause.OPERATOR, "t", "an operator rolled back: it leaked"
+    ).write()
     secrets = [secret_of(1), secret_of(2, labels={"vault-bridge.aside": quarantine})]
     world = world_of(document(2), secrets, [service_of("api", "db_v2")])
     roll = RollService(**ROLL, swaps=(_swap(to=1, left=2),), reason=Reason.GOING_BACK)
@@ -105,15 +113,17 @@ def test_requested_rollback_names_the_operator() -> None:
     assert record["asked_by"]["reason"] == "an operator rolled back: it leaked"
 
 
-def _request_label(do: Do, **more: Any) -> dict[str, str]:
+def _request_label(do: RequestCommand, **more: Any) -> dict[str, str]:
     return {"vault-bridge.asked": OperatorRequest(do=do, at="t", by="alice@desk", **more).write()}
 
 
 def test_a_rollback_names_the_account_through_to_its_rolls() -> None:
-    quarantine = Quarantine(By.OPERATOR, "t", "an operator rolled back: it leaked").write()
+    quarantine = Quarantine(
+        QuarantineCause.OPERATOR, "t", "an operator rolled back: it leaked"
+    ).write()
     labels = {
         "vault-bridge.aside": quarantine,
-        **_request_label(Do.ROLLBACK, why="it leaked", to=1),
+        **_request_label(RequestCommand.ROLLBACK, why="it leaked", to=1),
     }
     world = world_of(
         document(2), [secret_of(1), secret_of(2, labels=labels)], [service_of("api", "db_v2")]
@@ -125,7 +135,7 @@ def test_a_rollback_names_the_account_through_to_its_rolls() -> None:
 
 
 def test_actions_after_a_request_name_its_requester() -> None:
-    secrets = [secret_of(1), secret_of(2, labels=_request_label(Do.RESUME))]
+    secrets = [secret_of(1), secret_of(2, labels=_request_label(RequestCommand.RESUME))]
     world = world_of(document(2), secrets, [service_of("api", "db_v1")])
     roll = RollService(**ROLL, swaps=(_swap(),), reason=Reason.WISHED)
     good = Annotate(**NOTE, reason=Reason.CONVERGED, put={GOOD: "t"})
@@ -136,7 +146,7 @@ def test_actions_after_a_request_name_its_requester() -> None:
 
 
 def test_a_service_that_somebody_moved_away_follows_no_command() -> None:
-    secrets = [secret_of(1), secret_of(2, labels=_request_label(Do.RESUME))]
+    secrets = [secret_of(1), secret_of(2, labels=_request_label(RequestCommand.RESUME))]
     world = world_of(document(2), secrets, [service_of("api", "db_v1")])
     (record,) = _records(RollService(**ROLL, swaps=(_swap(),), reason=Reason.DRIFTED), world)
     assert record["asked_by"] == {"kind": "bridge"}
@@ -144,7 +154,7 @@ def test_a_service_that_somebody_moved_away_follows_no_command() -> None:
 
 def test_an_approval_and_a_command_for_file_fields_are_named_with_the_rolls_they_allow() -> None:
     approval = Approval(version=2, created=identity(2).created, at="t", why="fine", by="carol@desk")
-    world = _world(approvals={"db": approval}, fields={"db": FieldsWish("t", by="dan@desk")})
+    world = _world(approvals={"db": approval}, fields={"db": FileFieldsRequest("t", by="dan@desk")})
     new, fields = (
         _records(RollService(**ROLL, swaps=(_swap(),), reason=reason), world)[0]
         for reason in (Reason.NEW_VERSION, Reason.FIELDS_CHANGED)
@@ -158,7 +168,9 @@ def test_an_approval_and_a_command_for_file_fields_are_named_with_the_rolls_they
 
 
 def test_manual_service_rollback_is_attributed_to_an_operator() -> None:
-    mark = {"vault-bridge.aside.id-api": Quarantine(By.OPERATOR, "t", "by hand").write()}
+    mark = {
+        "vault-bridge.aside.id-api": Quarantine(QuarantineCause.OPERATOR, "t", "by hand").write()
+    }
     (record,) = _records(Annotate(**NOTE, reason=Reason.SET_ASIDE, put=mark), _world())
     assert record["asked_by"] == {
         "kind": "operator",
@@ -168,17 +180,17 @@ def test_manual_service_rollback_is_attributed_to_an_operator() -> None:
 
 
 def test_request_is_recorded_with_account_reason_and_time() -> None:
-    request = OperatorRequest(do=Do.ROTATE, at="t", why="it leaked", by="alice@desk")
+    request = OperatorRequest(do=RequestCommand.ROTATE, at="t", why="it leaked", by="alice@desk")
     world = leased_world([generation_secret(1)], wishes={"db": request})
-    (record,) = _records(minted(Reason.ROTATION_ASKED), world)
+    (record,) = _records(second_generation_action(Reason.ROTATION_ASKED), world)
     asked_by = {"command": "rotate", "name": "alice@desk", "reason": "it leaked", "at": "t"}
     assert record["asked_by"] == {"kind": "operator", **asked_by}
     assert record["version"] == 2
     assert record["rotation"].startswith("db@2-")
 
 
-@pytest.mark.parametrize("step", list(Tend))
-def test_no_record_has_a_lease_s_id_or_an_accessor(step: Tend) -> None:
+@pytest.mark.parametrize("step", list(CredentialStep))
+def test_no_record_has_a_lease_s_id_or_an_accessor(step: CredentialStep) -> None:
     secret = generation_secret(1)
     world = leased_world([secret], [service_of("api", "db_v1")])
     action = TendGeneration(
@@ -189,7 +201,7 @@ def test_no_record_has_a_lease_s_id_or_an_accessor(step: Tend) -> None:
         reason=Reason.RETIRING,
         why="w",
     )
-    routine = step in (Tend.RENEW_LEASE, Tend.RENEW_CUSTODY)
+    routine = step in (CredentialStep.RENEW_LEASE, CredentialStep.RENEW_CUSTODY)
     records = _records(action, world)
     assert len(records) == (0 if routine else 1)
     records += _records(action, world, Result.FAILED)
@@ -232,13 +244,13 @@ def test_an_updater_that_is_woken_belongs_to_no_version_where_no_roll_is_open() 
 
 
 def test_a_command_that_waits_behind_another_is_recorded_once() -> None:
-    rotate = OperatorRequest(do=Do.ROTATE, at="t", to=1)
-    both = OperatorRequest(do=Do.RETRY, at="u", then=(rotate,))
+    rotate = OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1)
+    both = OperatorRequest(do=RequestCommand.RETRY, at="u", then=(rotate,))
     views = [_world(wishes={"db": request}).swarm for request in (rotate, both, rotate)]
     commands = [
         record["asked_by"]
         for former, view in pairwise([_world().swarm, *views])
-        for record in asked(AUTHOR, former, view, 1.0)
+        for record in new_request_records(AUTHOR, former, view, 1.0)
     ]
     assert commands == [
         {"kind": "operator", "command": "rotate", "at": "t"},
@@ -247,13 +259,15 @@ def test_a_command_that_waits_behind_another_is_recorded_once() -> None:
 
 
 def test_resume_of_both_a_pause_and_a_rollback_is_one_command() -> None:
-    request = OperatorRequest(do=Do.RESUME, at="2026-11-01T00:00:01Z", why="w", by="alice@desk")
+    request = OperatorRequest(
+        do=RequestCommand.RESUME, at="2026-11-01T00:00:01Z", why="w", by="alice@desk"
+    )
     resumed_by = Pause(request.at, "w", "alice@desk")
     paused = _world(pauses={"db": Pause("t")}).swarm
     resumed = _world(wishes={"db": request}, resumed={"db": resumed_by}).swarm
-    assert len(list(asked(AUTHOR, paused, resumed, 1.0))) == 1
-    assert len(list(asked(AUTHOR, None, resumed, 1.0, "2026-11-01T00:00:00Z"))) == 1
+    assert len(list(new_request_records(AUTHOR, paused, resumed, 1.0))) == 1
+    assert len(list(new_request_records(AUTHOR, None, resumed, 1.0, "2026-11-01T00:00:00Z"))) == 1
     later = _world(
-        wishes={"db": OperatorRequest(do=Do.RESUME, at="u")}, resumed={"db": resumed_by}
+        wishes={"db": OperatorRequest(do=RequestCommand.RESUME, at="u")}, resumed={"db": resumed_by}
     ).swarm
-    assert len(list(asked(AUTHOR, resumed, later, 1.0))) == 1
+    assert len(list(new_request_records(AUTHOR, resumed, later, 1.0))) == 1

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import csv
 
-from bridge.evidence.records import Author, acts_of
-from bridge.evidence.report import SHORT, csv_of, row_of
+from bridge.evidence.records import Author, records_of_outcome
+from bridge.evidence.report import TABLE_COLUMNS, csv_of, row_of
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.versions.labels import CONTENT
-from bridge.report.notifications.problems import _happening
+from bridge.report.notifications.problems import _one_off_event
 from bridge.report.page.rotations import rotations_of
 from tests.support.builders import NOW, created, document, secret_of, world_of
 from tests.unit.decide.files_shop import Shop
@@ -69,33 +69,33 @@ def test_csv_and_table_mark_the_record():
     mirrored = record("mirrored", 2, 20, **UNCHANGED)
     (row,) = csv.DictReader(csv_of([mirrored]).splitlines())
     assert (row["act"], row["content_created"], row["unchanged"]) == ("mirrored", FIRST, "true")
-    assert "mirrored (unchanged)" in row_of(mirrored, SHORT)
+    assert "mirrored (unchanged)" in row_of(mirrored, TABLE_COLUMNS)
 
 
 def second_version_is_good(*, unchanged):
     dates = ContentDates({"": created(1)}, unchanged=True)
     labels = {CONTENT: dates.write()} if unchanged else {}
     world = world_of(document(2), [secret_of(1, labels=GOOD), secret_of(2, labels=labels)], [])
-    note = Annotate.on(
-        world.swarm.mirror_by_id["id-db_v2"], reason=Reason.CONVERGED, why="", put=GOOD
+    note = Annotate.for_version(
+        world.swarm.version_by_id["id-db_v2"], reason=Reason.CONVERGED, why="", put=GOOD
     )
     return Outcome(note, Result.DONE), world
 
 
 def test_the_record_good_dates_the_content_too():
     outcome, world = second_version_is_good(unchanged=True)
-    (body,) = acts_of(outcome, Author("default", "host"), world, NOW)
+    (body,) = records_of_outcome(outcome, Author("default", "host"), world, NOW)
     assert (body["act"], body["content_created"], body["unchanged"]) == ("good", created(1), True)
 
 
 def test_only_new_content_is_notified_as_rotated():
-    assert _happening(*second_version_is_good(unchanged=False), "default") is not None
-    assert _happening(*second_version_is_good(unchanged=True), "default") is None
+    assert _one_off_event(*second_version_is_good(unchanged=False), "default") is not None
+    assert _one_off_event(*second_version_is_good(unchanged=True), "default") is None
 
 
 def test_the_page_marks_the_version():
     _, world = second_version_is_good(unchanged=True)
-    rotations = rotations_of(world.swarm.mirrors_of("default", "db"), {})
+    rotations = rotations_of(world.swarm.versions_of("default", "db"), {})
     assert [(each.version, each.unchanged) for each in rotations] == [(2, True), (1, False)]
 
 
@@ -103,5 +103,5 @@ def test_the_page_names_the_unchanged_one_of_several_files():
     shop = Shop("password", "user")
     shop.write()
     shop.write(user="u2")
-    newest, _ = rotations_of(shop.look().mirrors_of("default", "db"), {})
+    newest, _ = rotations_of(shop.look().versions_of("default", "db"), {})
     assert (newest.unchanged, newest.oldest_file) == (True, "password")

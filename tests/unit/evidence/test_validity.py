@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.evidence.ends import end_fields, stuck_leases
 from bridge.evidence.histories import histories_of
+from bridge.evidence.invalidation import stuck_leases, validity_fields
 from bridge.evidence.reader import RecordFilter
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.reasons import Reason
@@ -127,7 +127,7 @@ EXPIRED = Life(started=NOW - 500, ends=NOW - 60, granted=60.0, renewed=True)
 
 
 def _fields(action, world):
-    return end_fields(action, world.swarm.mirrors, world)
+    return validity_fields(action, world.swarm.versions, world)
 
 
 def test_a_rollout_names_a_credential_that_was_lost_after_its_successor_was_issued():
@@ -168,7 +168,7 @@ def test_a_new_generation_names_only_credentials_that_were_seen_invalid():
 @pytest.mark.parametrize(("lease", "fields"), [(Gone(), {}), (EXPIRED, {"unconfirmed": True})])
 def test_an_end_is_confirmed_only_by_a_lookup(lease, fields):
     world = leased_world([generation_secret(1)], [], {"db_v1": GenerationView(NOW, lease, lease)})
-    mark = Annotate.on(world.swarm.mirrors[0], reason=Reason.CREDENTIAL_ENDED, why="")
+    mark = Annotate.for_version(world.swarm.versions[0], reason=Reason.CREDENTIAL_ENDED, why="")
     assert _fields(mark, world) == fields
 
 

@@ -7,11 +7,18 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.versions.adoption import adoptable_for
-from bridge.guard.rules import Rules
+from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import FileFields
 from bridge.model.swarm.allowed import Allowance
 from bridge.operate.locate import hand_made_in_use
-from tests.support.builders import desired_of, document, foreign, service_of, wanted, world_of
+from tests.support.builders import (
+    desired_of,
+    document,
+    service_of,
+    unmanaged_secret,
+    wanted,
+    world_of,
+)
 
 ENTRY = replace(wanted("db", "api"), aliases=(("", "pw"),), adopt_names=("old", "legacy-*"))
 
@@ -31,14 +38,14 @@ ENTRY = replace(wanted("db", "api"), aliases=(("", "pw"),), adopt_names=("old", 
     ],
 )
 def test_all_agree_on_the_names_and_the_guard_allows_some(name, is_found, may_adopt, may_replace):
-    docker_secret, service = foreign(name), service_of("api", name)
+    docker_secret, service = unmanaged_secret(name), service_of("api", name)
     swarm = world_of(document(1), [docker_secret], [service]).swarm
     expected = [docker_secret] if is_found else []
     assert list(swarm.hand_made_versions(ENTRY)) == expected
     assert hand_made_in_use(ENTRY, "", swarm) == expected
     assert adoptable_for(ENTRY, "default", swarm, patterns=(), owners={}) == expected
 
-    rules = Rules(desired_of(secrets=[ENTRY]), max_versions=0)
+    rules = GuardRules(desired_of(secrets=[ENTRY]), max_versions=0)
     assert rules.may_adopt("db", docker_secret) == may_adopt
     allowance = Allowance(
         instance="default",
@@ -47,10 +54,10 @@ def test_all_agree_on_the_names_and_the_guard_allows_some(name, is_found, may_ad
         present=service.references,
         docker_secrets=swarm.secret_by_id,
     )
-    assert bool(allowance.movable) == may_replace
+    assert bool(allowance.replaceable_references) == may_replace
 
 
 def test_an_unused_leftover_that_the_guard_would_refuse_is_not_adopted():
-    swarm = world_of(document(1), [foreign("pw"), foreign("pw_v1")]).swarm
+    swarm = world_of(document(1), [unmanaged_secret("pw"), unmanaged_secret("pw_v1")]).swarm
     found = adoptable_for(ENTRY, "default", swarm, patterns=(), owners={})
     assert [docker_secret.name for docker_secret in found] == ["pw"]

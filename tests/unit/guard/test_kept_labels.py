@@ -8,24 +8,26 @@ from dataclasses import replace
 import pytest
 
 from bridge.guard import shown
-from bridge.guard.refusals import Outdated, Refused
+from bridge.guard.refusals import GuardRefusal, OutdatedObject
 from bridge.guard.requests import labels_in
-from bridge.guard.rules import Rules, check_saved_labels, inherited_labels, new_saved_labels
-from bridge.model.stored.alias import alias_labels, write_others
-from bridge.model.stored.copies import Copy, removed_versions, write_copy
+from bridge.guard.rules import GuardRules, check_saved_labels, inherited_labels, new_saved_labels
+from bridge.model.stored.alias import alias_labels, write_foreign_labels
+from bridge.model.stored.copies import LabelCopy, removed_versions, write_copy
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.versions.labels import ACCESSOR, COPY, INSTANCE, LEASE, OTHERS
+from bridge.model.versions.labels import ACCESSOR, COPY, FOREIGN_LABELS, INSTANCE, LEASE
 from tests.support.builders import desired_of, generation_secret, leased_world, secret_of, wanted
 
 TEAMS = {"io.portainer.accesscontrol.teams": "shop"}
 EVERYBODY = {"io.portainer.accesscontrol.public": "true"}
 OWN = alias_labels("default", "db", "", "id-db_v1")
 ALIAS = DockerSecret("id-db", "db", 0.0, OWN | TEAMS)
-KEEPER = secret_of(1, labels={OTHERS + "db": write_others(TEAMS)})
+KEEPER = secret_of(1, labels={FOREIGN_LABELS + "db": write_foreign_labels(TEAMS)})
 
 
 def _shown(labels, instance):
-    return shown.secret({"Spec": {"Name": "db", "Labels": labels}}, instance)["Spec"]["Labels"]
+    return shown.visible_secret({"Spec": {"Name": "db", "Labels": labels}}, instance)["Spec"][
+        "Labels"
+    ]
 
 
 def test_labels_of_others_are_shown_only_on_the_instances_own_aliases():
@@ -40,39 +42,39 @@ def test_labels_of_others_are_shown_only_on_the_instances_own_aliases():
 
 @pytest.mark.parametrize("labels", [{}, secret_of(1).labels], ids=["hand-made", "own"])
 def test_only_the_configured_name_becomes_an_alias_and_so_shows_its_labels(labels):
-    rules = Rules(desired_of(secrets=[replace(wanted("db"), aliases=(("", "db"),))]), 10)
+    rules = GuardRules(desired_of(secrets=[replace(wanted("db"), aliases=(("", "db"),))]), 10)
     rules.check_labels(DockerSecret("id", "db", 0.0, labels | TEAMS), labels | OWN)
-    with pytest.raises(Refused, match="db_v1 is no alias"):
+    with pytest.raises(GuardRefusal, match="db_v1 is no alias"):
         rules.check_labels(DockerSecret("id", "db_v1", 0.0, labels | TEAMS), labels | OWN)
 
 
 def test_an_alias_that_is_no_longer_configured_still_takes_labels():
-    rules = Rules(desired_of(), 10)
+    rules = GuardRules(desired_of(), 10)
     assert rules.check_labels(ALIAS, alias_labels("default", "db", "", "id-db_v2")) is None
 
 
 def test_a_lease_in_another_instances_copy_is_hidden_and_still_recognised():
     ours = generation_secret(1)
-    copy = Copy("id-theirs", "theirs", 1.0, {**ours.labels, INSTANCE: "other"})
+    copy = LabelCopy("id-theirs", "theirs", 1.0, {**ours.labels, INSTANCE: "other"})
     labels = _shown({**OWN, INSTANCE: "other", COPY + copy.id: write_copy(copy)}, "default")
     assert ours.labels[LEASE] not in json.dumps(labels)
     assert f'"{ours.labels[ACCESSOR]}\\"' not in json.dumps(labels)
     theirs = removed_versions([replace(ALIAS, labels=labels)], (), {})
-    assert leased_world([ours, *theirs]).swarm.is_shared(ours.id)
+    assert leased_world([ours, *theirs]).swarm.is_credential_shared(ours.id)
 
 
 def test_only_what_the_alias_has_can_be_saved():
     check_saved_labels(new_saved_labels({}, KEEPER.labels), [ALIAS])
     assert not new_saved_labels(KEEPER.labels, KEEPER.labels)
     for saved, siblings in (
-        ({"db": write_others(EVERYBODY)}, [ALIAS]),
-        ({"another": write_others(TEAMS)}, [ALIAS]),
-        ({"db": write_others(TEAMS)}, [replace(ALIAS, labels=TEAMS)]),
+        ({"db": write_foreign_labels(EVERYBODY)}, [ALIAS]),
+        ({"another": write_foreign_labels(TEAMS)}, [ALIAS]),
+        ({"db": write_foreign_labels(TEAMS)}, [replace(ALIAS, labels=TEAMS)]),
     ):
-        with pytest.raises(Outdated):
+        with pytest.raises(OutdatedObject):
             check_saved_labels(saved, siblings)
-    with pytest.raises(Refused):
-        Rules(desired_of("api"), 10).check_creation(KEEPER, [])
+    with pytest.raises(GuardRefusal):
+        GuardRules(desired_of("api"), 10).check_creation(KEEPER, [])
 
 
 @pytest.mark.parametrize(
@@ -81,5 +83,5 @@ def test_only_what_the_alias_has_can_be_saved():
 )
 def test_only_an_alias_of_the_same_name_inherits_exactly_what_was_saved(name, labels):
     assert inherited_labels("db", ALIAS.labels, [KEEPER]) == TEAMS
-    with pytest.raises(Refused):
+    with pytest.raises(GuardRefusal):
         labels_in({"Labels": labels}, others=inherited_labels(name, labels, [KEEPER]))

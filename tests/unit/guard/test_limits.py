@@ -9,21 +9,21 @@ from dataclasses import replace
 import pytest
 
 from bridge.config.secrets import MAX_FILES
-from bridge.decide.status.vault_errors import LONGEST_SEEN, MOST_SEEN
-from bridge.guard.rules import Rules
+from bridge.decide.status.vault_errors import MAX_PUBLISHED_ERRORS, MAX_PUBLISHED_TEXT_LENGTH
+from bridge.guard.rules import GuardRules
 from bridge.guard.server import MAX_BODY
 from bridge.model.content import payload
 from bridge.model.cycle.actions import WakeUpdater
-from bridge.model.cycle.leadership import write_seen
+from bridge.model.cycle.leadership import write_vault_errors
 from bridge.model.reasons import Reason
 from bridge.model.stored import state_size
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
+from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.requests import Pause
-from bridge.model.stored.verdicts import Refusal
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import labels_of
-from bridge.model.versions.names import MAX_NAME, names_of
+from bridge.model.versions.names import MAX_NAME, candidate_docker_names
 from tests.support.builders import (
     actions_of,
     after,
@@ -56,21 +56,26 @@ def test_label_that_wakes_an_update_which_hangs_on_all_other_nodes() -> None:
     (wake,) = actions_of(plan, WakeUpdater)
     assert all(task.node in wake.token for task in lost)
     service = {"ID": "id-api", "Spec": {"Name": "api"}}
-    Rules(desired, 1000).check_update(service, [], wake.token, {})
+    GuardRules(desired, 1000).check_update(service, [], wake.token, {})
 
 
 def full_state() -> dict[str, object]:
     """Return a state config of the characters that grow most when a body is escaped."""
-    refusal = Refusal(Reason.SWARM_REFUSED, "ä" * 2000, "").write()
-    pause = Pause("", '"' * state_size.MAX_REASON).write()
+    refusal = RefusedWrite(Reason.SWARM_REFUSED, "ä" * 2000, "").write()
+    pause = Pause("", '"' * state_size.MAX_REASON_LENGTH).write()
     labels = filled("vault-bridge.trouble.", refusal, state_size.MAX_FOR_DIAGNOSES)
     labels |= filled("vault-bridge.pause.", pause, state_size.MAX_BYTES - size(labels))
     return {"Labels": labels}
 
 
 def full_heartbeat() -> dict[str, object]:
-    error = Unreadable(Reason.PATH_MISSING, "🔑" * LONGEST_SEEN)
-    seen = write_seen({"🔑" * LONGEST_SEEN + str(number): error for number in range(MOST_SEEN)})
+    error = Unreadable(Reason.PATH_MISSING, "🔑" * MAX_PUBLISHED_TEXT_LENGTH)
+    seen = write_vault_errors(
+        {
+            "🔑" * MAX_PUBLISHED_TEXT_LENGTH + str(number): error
+            for number in range(MAX_PUBLISHED_ERRORS)
+        }
+    )
     return {"Labels": {"vault-bridge.seen": seen}}
 
 
@@ -96,8 +101,8 @@ def test_largest_bodies(body) -> None:
 @pytest.mark.parametrize("remade", [0, 3])
 def test_every_name_of_a_version_of_the_longest_secret(version: int, remade: int) -> None:
     name, desired = "n" * MAX_NAME, desired_of()
-    rules = Rules(replace(desired, secrets=(replace(desired.secrets[0], name=name),)), 1000)
-    docker_names = names_of(name, identity(version), remade)
+    rules = GuardRules(replace(desired, secrets=(replace(desired.secrets[0], name=name),)), 1000)
+    docker_names = candidate_docker_names(name, identity(version), remade)
     assert docker_names
     for docker_name in docker_names:
         labels = labels_of(desired.instance, name, identity(version))

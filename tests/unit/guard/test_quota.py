@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.guard.calls import answer
+from bridge.guard.calls import handle_request
 from bridge.guard.quota import MAX_AGE, TreeQuota
-from bridge.guard.refusals import NoAnswer, Refused, Rule
-from bridge.guard.rules import Rules
+from bridge.guard.refusals import GuardRefusal, GuardRule, NoAnswer
+from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.versions.labels import INSTANCE
@@ -23,7 +23,7 @@ from tests.support.builders import desired_of
 def rules_for(max_secrets):
     place, content = KvPrefix("", "secret", "apps"), Content(format=Format.JSON)
     tree = Tree(place=place, name="t_{path}", content=content, max_secrets=max_secrets)
-    return Rules(replace(desired_of(), trees=(tree,)), 1000)
+    return GuardRules(replace(desired_of(), trees=(tree,)), 1000)
 
 
 class Store:
@@ -60,9 +60,9 @@ class Store:
         body = {"Name": f"{name}_v1", "Labels": {INSTANCE: "default", SECRET: name}, "Data": "eA=="}
         content = json.dumps(body).encode()
         try:
-            answer(rules, self, "POST", "/v1.41/secrets/create", content, quota=quota)
-        except Refused as refusal:
-            assert refusal.rule == Rule.QUOTA  # noqa: PT017
+            handle_request(rules, self, "POST", "/v1.41/secrets/create", content, quota=quota)
+        except GuardRefusal as refusal:
+            assert refusal.rule == GuardRule.QUOTA  # noqa: PT017
             return False
         return True
 

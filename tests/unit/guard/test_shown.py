@@ -6,7 +6,12 @@ import json
 from dataclasses import replace
 
 from bridge.guard import shown
-from bridge.model.swarm.fingerprint import fingerprint, frame_of, release_of, unforced_release_of
+from bridge.model.swarm.fingerprint import (
+    fingerprint,
+    release_hash,
+    release_hash_ignoring_force,
+    template_hash_without_secrets,
+)
 from bridge.model.versions.labels import INSTANCE, LEASE
 from tests.support.builders import generation_secret, leased_world
 
@@ -15,34 +20,44 @@ def test_a_lease_that_another_instance_shares_is_hidden_and_still_recognised() -
     """Otherwise the bridge would revoke a credential that the other's services use."""
     ours = generation_secret(1)
     raw = {"Spec": {"Name": "theirs", "Labels": {**ours.labels, INSTANCE: "other"}}}
-    labels = shown.secret(raw, "default")["Spec"]["Labels"]
+    labels = shown.visible_secret(raw, "default")["Spec"]["Labels"]
     assert ours.labels[LEASE] not in json.dumps(labels)
-    assert shown.secret(raw, "other") == raw
+    assert shown.visible_secret(raw, "other") == raw
     theirs = replace(ours, id="id-theirs", name="theirs", labels=labels)
-    assert leased_world([ours, theirs]).swarm.is_shared(ours.id)
+    assert leased_world([ours, theirs]).swarm.is_credential_shared(ours.id)
 
 
 def test_fingerprints_are_those_of_the_hidden_spec() -> None:
     spec = {"Name": "api", "TaskTemplate": {"ContainerSpec": {"Env": ["PASSWORD=hidden"]}}}
-    visible = shown.service({"Spec": spec})["Spec"]
+    visible = shown.visible_service({"Spec": spec})["Spec"]
     assert "hidden" not in json.dumps(visible)
-    assert (fingerprint(visible), frame_of(visible)) == (fingerprint(spec), frame_of(spec))
+    assert (fingerprint(visible), template_hash_without_secrets(visible)) == (
+        fingerprint(spec),
+        template_hash_without_secrets(spec),
+    )
 
 
 def test_a_task_shows_the_fingerprint_of_its_hidden_release() -> None:
     spec = {"ContainerSpec": {"Image": "hidden"}}
-    visible = shown.only({"Spec": spec}, shown.TASK)["Spec"]
+    visible = shown.filter_fields({"Spec": spec}, shown.TASK)["Spec"]
     assert "hidden" not in json.dumps(visible)
-    assert release_of(visible) == release_of(spec) != release_of({"ContainerSpec": {"Image": "i"}})
+    assert (
+        release_hash(visible)
+        == release_hash(spec)
+        != release_hash({"ContainerSpec": {"Image": "i"}})
+    )
 
 
 def test_a_task_shows_a_restart_apart_from_its_release() -> None:
     spec = {"ContainerSpec": {"Image": "hidden"}, "ForceUpdate": 0}
-    visible = shown.only({"Spec": spec | {"ForceUpdate": 1}}, shown.TASK)["Spec"]
-    assert (unforced_release_of(visible), visible["ForceUpdate"]) == (unforced_release_of(spec), 1)
-    assert release_of(visible) != release_of(spec)  # an older bridge reads only that
+    visible = shown.filter_fields({"Spec": spec | {"ForceUpdate": 1}}, shown.TASK)["Spec"]
+    assert (release_hash_ignoring_force(visible), visible["ForceUpdate"]) == (
+        release_hash_ignoring_force(spec),
+        1,
+    )
+    assert release_hash(visible) != release_hash(spec)  # an older bridge reads only that
 
 
 def test_task_errors_do_not_quote_what_a_template_has_read() -> None:
     error = "failed to expand templated secret db_v1: template: expansion:1:3: executing hidden"
-    assert "hidden" not in json.dumps(shown.only({"Status": {"Err": error}}, shown.TASK))
+    assert "hidden" not in json.dumps(shown.filter_fields({"Status": {"Err": error}}, shown.TASK))

@@ -8,22 +8,26 @@ from dataclasses import replace
 import pytest
 
 from bridge.guard.write_log import WriteLog
-from bridge.guard.writes import Verb, Write, as_lease_write
-from bridge.model.cycle.leadership import HOLDER, SEEN, Holder
+from bridge.guard.writes import AllowedWrite, Verb, as_lease_write
+from bridge.model.cycle.leadership import HOLDER_LABEL, VAULT_ERRORS_LABEL, LeaderLeaseHolder
 from bridge.model.text.times import timestamp
 from bridge.runtime import logs
 from tests.support.log_lines import log_lines
 
-LEADER = Holder(id="a", host="manager-1", process="p", configuration="c", at=timestamp(0))
+LEADER = LeaderLeaseHolder(
+    id="a", host="manager-1", process="p", configuration="c", at=timestamp(0)
+)
 PATH = f"/v1.41/configs/{'x' * 25}/update"
 
 
 def labels(**changes):
-    return {HOLDER: replace(LEADER, **changes).write()}
+    return {HOLDER_LABEL: replace(LEADER, **changes).write()}
 
 
 def write_of(after):
-    write = Write(write=Verb.UPDATE, object="config vault-bridge.default.leader", labels=HOLDER)
+    write = AllowedWrite(
+        write=Verb.UPDATE, object="config vault-bridge.default.leader", labels=HOLDER_LABEL
+    )
     return as_lease_write(write, labels(), after)
 
 
@@ -52,9 +56,9 @@ def test_an_idle_day_takes_a_line_an_hour_and_counts_every_renewal(output):
         labels(host="manager-2"),
         labels(configuration="edited"),
         labels(at="no time"),
-        labels() | {SEEN: "{}"},
-        {HOLDER: LEADER.write().replace("{", '{"more": 1, ')},
-        {HOLDER: "[" * 100_000},
+        labels() | {VAULT_ERRORS_LABEL: "{}"},
+        {HOLDER_LABEL: LEADER.write().replace("{", '{"more": 1, ')},
+        {HOLDER_LABEL: "[" * 100_000},
         {},
     ],
 )

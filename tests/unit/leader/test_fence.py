@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from bridge.errors import Cancelled, SwarmUnreachable
-from bridge.leader.lease import Lead, Lease
+from bridge.leader.lease import LeaderLease, Leadership
 
 
 class _Lease:
@@ -15,30 +15,30 @@ class _Lease:
 
     def __init__(self, *answers: bool | Exception) -> None:
         self._answers = iter(answers)
-        self.other = None
+        self.other_holder = None
         self.takeovers = 0
 
-    def hold(self) -> bool:
+    def take_or_renew_if_due(self) -> bool:
         answer = next(self._answers)
         if isinstance(answer, Exception):
             raise answer
         return answer
 
-    renew = hold
+    renew = take_or_renew_if_due
 
 
-def _lead(*answers: bool | Exception, stopping: bool = False) -> Lead:
-    return Lead(cast("Lease", _Lease(*answers)), lambda: stopping)
+def _lead(*answers: bool | Exception, stopping: bool = False) -> Leadership:
+    return Leadership(cast("LeaderLease", _Lease(*answers)), lambda: stopping)
 
 
 def test_leadership_begins_once() -> None:
     lead = _lead(False, True, True)
-    assert not lead.take()
-    assert not lead.begun
-    assert lead.take()
-    assert lead.begun
-    assert lead.take()
-    assert not lead.begun
+    assert not lead.take_or_keep()
+    assert not lead.just_took_over
+    assert lead.take_or_keep()
+    assert lead.just_took_over
+    assert lead.take_or_keep()
+    assert not lead.just_took_over
 
 
 @pytest.mark.parametrize("lost", [False, SwarmUnreachable("no answer"), Cancelled("lapsed")])
@@ -46,24 +46,24 @@ def test_leadership_lost_during_a_read_stays_lost_until_retaken(
     lost: bool | Exception,
 ) -> None:
     lead = _lead(True, lost, True)
-    lead.take()
-    assert not lead.keep()
-    assert not lead.keep()  # without asking again
-    assert lead.take()
-    assert lead.begun
+    lead.take_or_keep()
+    assert not lead.renew_if_due()
+    assert not lead.renew_if_due()  # without asking again
+    assert lead.take_or_keep()
+    assert lead.just_took_over
 
 
 def test_standby_has_no_leadership_to_lose() -> None:
     lead = _lead(False)
-    lead.take()
-    assert lead.keep()
+    lead.take_or_keep()
+    assert lead.renew_if_due()
 
 
 def test_stop_is_not_treated_as_lost_leadership() -> None:
     lead = _lead(True, Cancelled("stop"), stopping=True)
-    lead.take()
+    lead.take_or_keep()
     with pytest.raises(Cancelled):
-        lead.keep()
+        lead.renew_if_due()
 
 
 @pytest.mark.parametrize("answer", [True, False])

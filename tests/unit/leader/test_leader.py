@@ -10,9 +10,9 @@ from typing import cast
 import pytest
 
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused, SwarmUnreachable
-from bridge.leader.lease import Lead, Lease, holder_of
-from bridge.model.cycle.leadership import HOLDER, Holder, lease_config_name
-from bridge.runtime.processes import has_ended, this_container, this_process
+from bridge.leader.lease import LeaderLease, Leadership, read_lease_holder
+from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, lease_config_name
+from bridge.runtime.processes import has_exited, this_container, this_process
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
 
@@ -27,8 +27,8 @@ class Rivals:
         self.fake = FakeSwarm(self.clock)
         self.swarm = cast("Swarm", self.fake)
 
-    def lease(self, instance: str = "default") -> Lease:
-        return Lease(self.swarm, instance=instance, ttl=TTL, clock=self.clock)
+    def lease(self, instance: str = "default") -> LeaderLease:
+        return LeaderLease(self.swarm, instance=instance, ttl=TTL, clock=self.clock)
 
     def later(self, seconds: float) -> None:
         self.clock.now += seconds
@@ -52,63 +52,63 @@ def rivals() -> Rivals:
 
 def test_one_leads_and_the_other_stands_by(rivals: Rivals) -> None:
     first, second = rivals.lease(), rivals.lease()
-    assert first.hold()
+    assert first.take_or_renew_if_due()
     for _ in range(100):
         rivals.later(5)
-        assert first.hold()
-        assert not second.hold()
-    holder = holder_of(rivals.swarm, "default")
+        assert first.take_or_renew_if_due()
+        assert not second.take_or_renew_if_due()
+    holder = read_lease_holder(rivals.swarm, "default")
     assert holder
-    assert second.other == holder
+    assert second.other_holder == holder
 
 
 def test_lease_is_renewed_after_a_third_of_its_duration(rivals: Rivals) -> None:
     lease = rivals.lease()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     rivals.later(9)
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     assert len(rivals.fake.writes) == 1
-    assert lease.pause == 1
+    assert lease.seconds_until_due == 1
     rivals.later(1)
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     assert len(rivals.fake.writes) == 2
 
 
 def test_unrenewed_lease_is_taken_over_after_its_duration(rivals: Rivals) -> None:
     first, second = rivals.lease(), rivals.lease()
-    assert first.hold()
+    assert first.take_or_renew_if_due()
     rivals.later(1000)  # only the time for which the rival has watched it counts
-    assert not second.hold()
+    assert not second.take_or_renew_if_due()
     rivals.later(29)
-    assert not second.hold()
+    assert not second.take_or_renew_if_due()
     rivals.later(1)
-    assert second.hold()
-    assert not first.hold()  # it wakes up late
+    assert second.take_or_renew_if_due()
+    assert not first.take_or_renew_if_due()  # it wakes up late
 
 
 def test_released_lease_is_taken_at_once(rivals: Rivals) -> None:
     first, second = rivals.lease(), rivals.lease()
-    assert first.hold()
-    assert not second.hold()
+    assert first.take_or_renew_if_due()
+    assert not second.take_or_renew_if_due()
     first.release()
-    assert holder_of(rivals.swarm, "default") is None
-    assert second.hold()
+    assert read_lease_holder(rivals.swarm, "default") is None
+    assert second.take_or_renew_if_due()
     first.release()  # it no longer holds the lease
-    assert second.hold()
-    assert holder_of(rivals.swarm, "default")
+    assert second.take_or_renew_if_due()
+    assert read_lease_holder(rivals.swarm, "default")
 
 
 def test_leader_that_cannot_write_steps_down_before_a_takeover(rivals: Rivals) -> None:
     lease = rivals.lease()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     rivals.no_writes()
     rivals.later(19)
-    assert lease.hold()  # a write is valid for two thirds of the duration
+    assert lease.take_or_renew_if_due()  # a write is valid for two thirds of the duration
     rivals.later(1)
     with pytest.raises(AnswerLost):
-        lease.hold()
+        lease.take_or_renew_if_due()
     rivals.writes_again()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
 
 
 def test_the_time_counts_from_when_a_write_was_sent(rivals: Rivals) -> None:
@@ -120,17 +120,17 @@ def test_the_time_counts_from_when_a_write_was_sent(rivals: Rivals) -> None:
             rivals.later(15)
 
     rivals.fake.trouble = slow
-    assert lease.hold()
-    assert lease.pause == 1  # it is renewed soon, and not in a spin
+    assert lease.take_or_renew_if_due()
+    assert lease.seconds_until_due == 1  # it is renewed soon, and not in a spin
 
 
 def test_renewal_succeeds_only_on_an_acknowledged_write(rivals: Rivals) -> None:
     lease = rivals.lease()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     rivals.no_writes()
     with pytest.raises(AnswerLost):
         lease.renew()
-    assert lease.hold()  # which suffices for reversible writes
+    assert lease.take_or_renew_if_due()  # which suffices for reversible writes
     rivals.writes_again()
     assert lease.renew()
 
@@ -138,7 +138,7 @@ def test_renewal_succeeds_only_on_an_acknowledged_write(rivals: Rivals) -> None:
 def test_late_acknowledgement_does_not_count(rivals: Rivals) -> None:
     """An election delayed the write, so too little of the lease's duration is left."""
     lease = rivals.lease()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     pauses = [0.0, 15.0]
 
     def slow(_what: str, after: bool) -> None:
@@ -151,12 +151,12 @@ def test_late_acknowledgement_does_not_count(rivals: Rivals) -> None:
     rivals.fake.trouble = lambda _what, after: None if after else rivals.later(15.0)
     assert not lease.renew()
     rivals.fake.trouble = lambda _what, _after: None
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
 
 
 def test_renewal_with_a_lost_answer_is_not_mistaken_for_a_rival(rivals: Rivals) -> None:
     lease = rivals.lease()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     rivals.later(10)
 
     def lost(_what: str, after: bool) -> None:
@@ -164,10 +164,10 @@ def test_renewal_with_a_lost_answer_is_not_mistaken_for_a_rival(rivals: Rivals) 
             raise AnswerLost("no answer")
 
     rivals.fake.trouble = lost
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     rivals.writes_again()
     rivals.later(10)
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
 
 
 def test_of_two_writes_at_once_one_wins(rivals: Rivals) -> None:
@@ -176,10 +176,10 @@ def test_of_two_writes_at_once_one_wins(rivals: Rivals) -> None:
 
     def meanwhile(_what: str, _after: bool) -> None:
         rivals.writes_again()
-        got.append(second.hold())
+        got.append(second.take_or_renew_if_due())
 
     rivals.fake.trouble = meanwhile
-    assert not first.hold()
+    assert not first.take_or_renew_if_due()
     assert got == [True]
 
 
@@ -190,14 +190,14 @@ def test_endless_write_conflicts_leave_the_lease_untaken(rivals: Rivals) -> None
         raise OutOfSequence("update out of sequence")
 
     rivals.fake.trouble = quicker
-    assert not lease.hold()
+    assert not lease.take_or_renew_if_due()
 
 
 def test_an_instance_that_differs_in_capital_letters_is_refused(rivals: Rivals) -> None:
     """Docker takes both names of the lease for one. The second bridge would stand by for ever."""
-    assert rivals.lease("shop").hold()
+    assert rivals.lease("shop").take_or_renew_if_due()
     with pytest.raises(SwarmRefused, match="another `instance`"):
-        rivals.lease("Shop").hold()
+        rivals.lease("Shop").take_or_renew_if_due()
 
 
 def test_lease_of_an_exited_local_process_is_free(rivals: Rivals) -> None:
@@ -206,21 +206,21 @@ def test_lease_of_an_exited_local_process_is_free(rivals: Rivals) -> None:
         boot, namespace, _, _ = this_process().split("/")
         stat = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
         name = f"{boot}/{namespace}/{process.pid}/{stat[19]}"
-        assert not has_ended(name)
+        assert not has_exited(name)
     finally:
         process.kill()
         process.wait()
-    assert has_ended(name)
+    assert has_exited(name)
     lease = rivals.lease()
-    assert lease.hold()
+    assert lease.take_or_renew_if_due()
     successor = rivals.lease()
     config = rivals.fake.config(lease_config_name("default"))
     assert config
-    holder = Holder.read(config["Spec"]["Labels"])
+    holder = LeaderLeaseHolder.read(config["Spec"]["Labels"])
     assert holder
-    labels = {HOLDER: replace(holder, id="other", process=name).write()}
+    labels = {HOLDER_LABEL: replace(holder, id="other", process=name).write()}
     rivals.fake.set_config_labels(config, labels)
-    assert successor.hold()
+    assert successor.take_or_renew_if_due()
 
 
 CONTAINER = "4f" * 32
@@ -249,7 +249,7 @@ def test_lease_of_an_exited_task_is_free(
     tasks = [{"ID": "u", "Status": {"State": "pending"}}, task]
     monkeypatch.setattr(rivals.fake, "tasks", lambda: tasks)
     _held_by_another(rivals, container=container)
-    assert rivals.lease().hold() is ended
+    assert rivals.lease().take_or_renew_if_due() is ended
 
 
 def test_lease_from_before_a_container_restart_is_free(
@@ -258,14 +258,15 @@ def test_lease_from_before_a_container_restart_is_free(
     monkeypatch.setattr("bridge.leader.lease.this_container", lambda: CONTAINER)
     boot, _, _, _ = this_process().split("/")
     _held_by_another(rivals, container=CONTAINER, process=this_process())
-    assert not rivals.lease().hold()  # that process runs next to ours in the container
+    # that process runs next to ours in the container
+    assert not rivals.lease().take_or_renew_if_due()
     _held_by_another(rivals, container=CONTAINER, process=f"{boot}/pid:[1]/1/5")
-    assert rivals.lease().hold()
+    assert rivals.lease().take_or_renew_if_due()
 
 
 def _held_by_another(rivals: Rivals, *, container: str, process: str = "") -> None:
     name = lease_config_name("default")
-    holder = Holder(
+    holder = LeaderLeaseHolder(
         id="other",
         host="host",
         process=process,
@@ -273,7 +274,7 @@ def _held_by_another(rivals: Rivals, *, container: str, process: str = "") -> No
         at="2026-11-01T00:00:00Z",
         container=container,
     )
-    labels = {HOLDER: holder.write()}
+    labels = {HOLDER_LABEL: holder.write()}
     config = rivals.fake.config(name)
     if config is None:
         rivals.fake.create_config(name, b"", labels)
@@ -286,8 +287,8 @@ def test_holder_written_by_a_former_release_is_respected(rivals: Rivals) -> None
     text = (
         '{"id": "x", "host": "h", "process": "", "configuration": "", "at": "2026-11-01T00:00:00Z"}'
     )
-    rivals.fake.create_config(lease_config_name("default"), b"", {HOLDER: text})
-    assert not rivals.lease().hold()
+    rivals.fake.create_config(lease_config_name("default"), b"", {HOLDER_LABEL: text})
+    assert not rivals.lease().take_or_renew_if_due()
 
 
 def test_the_container_is_read_from_what_the_engine_mounts(tmp_path: Path) -> None:
@@ -304,31 +305,33 @@ def test_the_container_is_read_from_what_the_engine_mounts(tmp_path: Path) -> No
 
 @pytest.mark.parametrize("process", ["", "a/b/c/d", "x", "other-boot/pid:[1]/1/2"])
 def test_process_elsewhere_is_not_known_to_have_exited(process: str) -> None:
-    assert not has_ended(process)
+    assert not has_exited(process)
 
 
 def test_own_process_has_not_exited() -> None:
     assert this_process()
-    assert not has_ended(this_process())
+    assert not has_exited(this_process())
 
 
 @pytest.mark.parametrize(
     "text", ["", "{}", "[]", '{"id": "x"}', '{"id":1,"host":2,"process":3,"at":"x"}']
 )
 def test_damaged_label_names_no_holder(text: str) -> None:
-    assert Holder.read({HOLDER: text}) is None
+    assert LeaderLeaseHolder.read({HOLDER_LABEL: text}) is None
 
 
 def test_different_configuration_is_detected(rivals: Rivals) -> None:
     leader, same, other = (
-        Lease(rivals.swarm, instance="default", configuration=digest, ttl=TTL, clock=rivals.clock)
+        LeaderLease(
+            rivals.swarm, instance="default", configuration=digest, ttl=TTL, clock=rivals.clock
+        )
         for digest in ("a", "a", "b")
     )
     for lease in (leader, same, other):
-        lease.hold()
-    assert leader.agrees
-    assert same.agrees
-    assert not other.agrees
+        lease.take_or_renew_if_due()
+    assert leader.holder_has_same_config
+    assert same.holder_has_same_config
+    assert not other.holder_has_same_config
 
 
 @pytest.mark.parametrize("damage", [{"Version": None}, {"Version": {}}, {"Spec": {"Labels": 7}}])
@@ -336,11 +339,11 @@ def test_a_config_that_is_not_understood_is_reported(
     rivals: Rivals, damage: dict[str, object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No bridge leads with it, and the cycle reports the reason."""
-    assert rivals.lease().hold()
+    assert rivals.lease().take_or_renew_if_due()
     config = rivals.fake.config
     monkeypatch.setattr(rivals.fake, "config", lambda name: {**(config(name) or {}), **damage})
     with pytest.raises(SwarmUnreachable, match="is not understood"):
-        rivals.lease().hold()
+        rivals.lease().take_or_renew_if_due()
 
 
 def test_error_on_the_first_attempt_is_raised(rivals: Rivals) -> None:
@@ -349,19 +352,19 @@ def test_error_on_the_first_attempt_is_raised(rivals: Rivals) -> None:
 
     rivals.fake.trouble = unreachable
     with pytest.raises(SwarmUnreachable):
-        rivals.lease().hold()
+        rivals.lease().take_or_renew_if_due()
 
 
 def test_leadership_begins_anew_if_another_bridge_has_led_unseen(rivals: Rivals) -> None:
     """Its state and its end of the evidence chain are outdated then."""
-    lead, other = Lead(rivals.lease(), lambda: False), rivals.lease()
-    assert lead.take()
-    assert not other.hold()
+    lead, other = Leadership(rivals.lease(), lambda: False), rivals.lease()
+    assert lead.take_or_keep()
+    assert not other.take_or_renew_if_due()
     rivals.later(TTL)
-    assert other.hold()
+    assert other.take_or_renew_if_due()
     other.release()
-    assert lead.take()
-    assert lead.begun
+    assert lead.take_or_keep()
+    assert lead.just_took_over
     rivals.later(TTL)
-    assert lead.take()
-    assert not lead.begun
+    assert lead.take_or_keep()
+    assert not lead.just_took_over

@@ -10,7 +10,7 @@ import pytest
 
 from bridge.errors import LoginRefused, SwarmUnreachable, VaultUnreachable
 from bridge.leader.standby import StandBy
-from bridge.model.reporting.vitals import Vitals, judge
+from bridge.model.reporting.vitals import HeartbeatRecord, health_status
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from tests.support.processes import eventually
@@ -25,9 +25,9 @@ class _Vault:
     def __init__(self, *answers: Exception | None) -> None:
         self._answers = list(answers)
         self.asked = 0
-        self.is_warm = False
+        self.has_fresh_token = False
 
-    def warm_up(self) -> None:
+    def ensure_fresh_token(self) -> None:
         self.asked += 1
         answer = self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
         if answer:
@@ -64,7 +64,7 @@ def _unfit_reason(stand_by: StandBy, vault: _Vault, times: int = 1) -> str:
 
     def poll_until(logins: int) -> str:
         while True:
-            reason = stand_by.look()
+            reason = stand_by.keep_ready()
             if vault.asked >= logins:
                 return reason
 
@@ -76,7 +76,7 @@ def test_a_refused_bridge_is_unfit_while_its_service_is_being_updated() -> None:
     vault = _Vault(REFUSED)
     unfit = _unfit_reason(_stand_by(vault, _Swarm("updating")), vault)
     assert "Vault refused the AppRole login" in unfit
-    health = judge(Vitals(at=0.0, cycles=1, leader="other", unfit=unfit), 1.0)
+    health = health_status(HeartbeatRecord(at=0.0, cycles=1, leader="other", unfit=unfit), 1.0)
     assert not health.healthy
     assert health.message.startswith("unfit: it was started with a credential")
 
@@ -113,12 +113,12 @@ def test_a_fresh_credential_makes_it_fit_again() -> None:
 def test_warm_login_is_not_repeated() -> None:
     vault = _Vault(None)
     stand_by = _stand_by(vault, _Swarm("updating"))
-    vault.is_warm = True
+    vault.has_fresh_token = True
     before = threading.active_count()
-    assert [stand_by.look() for _ in range(3)] == [""] * 3
+    assert [stand_by.keep_ready() for _ in range(3)] == [""] * 3
     assert (vault.asked, threading.active_count()) == (0, before)
-    vault.is_warm = False
-    stand_by.look()
+    vault.has_fresh_token = False
+    stand_by.keep_ready()
     eventually(lambda: vault.asked == 1)
 
 
@@ -126,12 +126,12 @@ def test_hanging_vault_does_not_block_the_standby() -> None:
     release: list[Callable[[], None]] = []
 
     class _Hangs(_Vault):
-        def warm_up(self) -> None:
+        def ensure_fresh_token(self) -> None:
             released = threading.Event()
             release.append(released.set)
             released.wait(60)
 
     stand_by = _stand_by(_Hangs(None), _Swarm("updating"))
-    assert [stand_by.look() for _ in range(3)] == [""] * 3
+    assert [stand_by.keep_ready() for _ in range(3)] == [""] * 3
     eventually(lambda: len(release) == 1)
     release[0]()

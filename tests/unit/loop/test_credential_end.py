@@ -31,19 +31,19 @@ END = 4e9
 class _Vault(FakeVault):
     """Answers every second query for the credential's expiry, and fails the others."""
 
-    pause: float | None = None
+    seconds_until_renewal: float | None = None
     asked = 0
 
-    def credential_end(self) -> float:
+    def credential_expiry(self) -> float:
         self.asked += 1
         if self.asked % 2:
             raise VaultUnreachable("no answer")
         return END
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         pass
 
-    def beside(self, _cancellation: object) -> FakeVault:
+    def for_thread(self, _cancellation: object) -> FakeVault:
         return self
 
     def disconnect(self) -> None:
@@ -59,8 +59,8 @@ def test_cached_expiry_survives_a_failed_lookup_which_is_retried(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     logs.configure()
-    monkeypatch.setattr(controller, "CREDENTIAL_LOOK", 0.0)
-    monkeypatch.setattr(controller, "CREDENTIAL_AGAIN", 0.0)
+    monkeypatch.setattr(controller, "CREDENTIAL_LOOKUP_INTERVAL", 0.0)
+    monkeypatch.setattr(controller, "CREDENTIAL_LOOKUP_RETRY", 0.0)
     monkeypatch.setattr(Loop, "listening", lambda _: nullcontext())
     monkeypatch.setattr(Loop, "_pause", lambda *_: None)
     clock = Clock()

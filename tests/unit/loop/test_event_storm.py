@@ -11,10 +11,10 @@ from typing import Any, cast
 import pytest
 
 from bridge.config import Configuration
-from bridge.decide.next_cycle.cadence import EVENT_GAP, EVENT_LEEWAY
+from bridge.decide.next_cycle.cadence import EVENT_BURST_ALLOWANCE, EVENT_CYCLE_INTERVAL
 from bridge.loop import controller
 from bridge.loop.controller import Loop
-from bridge.loop.reconcile import Step
+from bridge.loop.reconcile import CycleResult
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.runtime import logs
 from bridge.servers.swarm import Swarm
@@ -25,12 +25,12 @@ from tests.support.processes import eventually
 
 
 class _Vault(FakeVault):
-    pause: float | None = None
+    seconds_until_renewal: float | None = None
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         pass
 
-    def beside(self, _cancellation: object) -> FakeVault:
+    def for_thread(self, _cancellation: object) -> FakeVault:
         return self
 
     def disconnect(self) -> None:
@@ -63,7 +63,7 @@ class _Events:
 class _Loop(Loop):
     cycles = 0
 
-    def step(self, *, vault: bool = False) -> Step:
+    def step(self, *, vault: bool = False) -> CycleResult:
         self.cycles += 1
         return super().step(vault=vault)
 
@@ -102,5 +102,5 @@ def test_cycles_are_spaced_in_a_storm_of_events(storm: _Loop) -> None:
         thread.join()
     passed = time.monotonic() - begun
     acted = 5  # cycles that immediately follow one that acted
-    assert storm.cycles <= (passed + EVENT_LEEWAY) / EVENT_GAP + 1 + acted
+    assert storm.cycles <= (passed + EVENT_BURST_ALLOWANCE) / EVENT_CYCLE_INTERVAL + 1 + acted
     assert _Events.sent > storm.cycles

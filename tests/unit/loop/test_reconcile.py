@@ -13,11 +13,11 @@ import pytest
 
 from bridge.config import Configuration
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.next_cycle.cadence import SECOND_LOOK
-from bridge.decide.reuse.planner import Planner
+from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
+from bridge.decide.reuse.planner import IncrementalPlanner
 from bridge.evidence.chain import Line, verify
-from bridge.leader.lease import Lease
-from bridge.loop.reconcile import Reconciler, Step
+from bridge.leader.lease import LeaderLease
+from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
 from bridge.model.configuration.settings import (
     AuditSettings,
@@ -30,7 +30,7 @@ from bridge.model.cycle.actions import CreateSecret
 from bridge.model.reasons import State
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import WHOLE
+from bridge.observe.swarm.cache import FULL_READ_INTERVAL
 from bridge.runtime import logs
 from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
@@ -46,10 +46,10 @@ INTERVAL = 10.0
 class _Vault(FakeVault):
     """Counts the reads of the path; its login never expires."""
 
-    pause: float | None = None
+    seconds_until_renewal: float | None = None
     asked = 0
 
-    def keep(self) -> None:
+    def renew_token_if_due(self) -> None:
         pass
 
     def metadata(self, path: KvPath, *, patient: bool = True) -> dict[str, Any]:
@@ -86,16 +86,18 @@ class _Scene:
         logs.configure(self.out)
         log = logs.logger()
         self.bridge = Reconciler(configuration, self.wiring, clock, log)
-        self.other = Lease(cast("Swarm", self.swarm), instance="default", ttl=TTL, clock=self.clock)
+        self.other = LeaderLease(
+            cast("Swarm", self.swarm), instance="default", ttl=TTL, clock=self.clock
+        )
 
     @property
     def events(self) -> list[str]:
         return [json.loads(line)["event"] for line in self.out.getvalue().splitlines()]
 
-    def step(self) -> Step:
+    def step(self) -> CycleResult:
         """Deliver all events, then run a cycle."""
-        for event in self.swarm.happened():
-            self.bridge.follower.heard(event)
+        for event in self.swarm.take_events():
+            self.bridge.swarm_cache.heard(event)
         return self.bridge.step(vault=True)
 
     def rest(self) -> None:
@@ -178,13 +180,13 @@ def test_evidence_head_matches_the_recorded_actions(
 
 def test_idle_bridge_does_not_read_the_swarm(scene: _Scene) -> None:
     """The leader's lease is the only exception."""
-    scene.bridge.follower.opened()
+    scene.bridge.swarm_cache.opened()
     for _ in range(10):
         scene.step()
         scene.clock.now += 1
         scene.swarm.tick()
     assert [c.state for c in scene.step().plan.conditions] == [State.SYNCED]
-    scene.clock.now += WHOLE
+    scene.clock.now += FULL_READ_INTERVAL
     scene.step()  # the full read of each minute
     reads = set[str]()
     for _ in range(5):
@@ -196,7 +198,7 @@ def test_idle_bridge_does_not_read_the_swarm(scene: _Scene) -> None:
 
 
 def test_every_write_but_mirroring_follows_a_full_read(scene: _Scene) -> None:
-    scene.bridge.follower.opened()
+    scene.bridge.swarm_cache.opened()
     for _ in range(15):
         if scene.clock.now % 5 == 0:
             scene.vault.write(PATH.path, "v")
@@ -211,7 +213,7 @@ def test_every_write_but_mirroring_follows_a_full_read(scene: _Scene) -> None:
 
 
 def test_rotation_reads_the_whole_swarm_once_before_its_update(scene: _Scene) -> None:
-    scene.bridge.follower.opened()
+    scene.bridge.swarm_cache.opened()
     for _ in range(10):
         scene.step()
         scene.clock.now += 1
@@ -232,13 +234,13 @@ def test_vault_is_read_when_due_or_requested(scene: _Scene) -> None:
     assert scene.vault.asked == reads
     scene.bridge.step(vault=True)
     assert scene.vault.asked == reads + 1
-    scene.clock.now = scene.bridge.vault_due
+    scene.clock.now = scene.bridge.next_vault_read_at
     scene.bridge.step()
     assert scene.vault.asked == reads + 2
 
 
 def test_a_bridge_that_does_not_lead_only_watches(scene: _Scene) -> None:
-    assert scene.other.hold()
+    assert scene.other.take_or_renew_if_due()
     step = scene.bridge.step()
     assert step.plan.chains
     assert step.outcomes == ()
@@ -250,14 +252,14 @@ def test_regained_leadership_drops_cached_state(scene: _Scene) -> None:
     """Another bridge may have acted in between."""
     scene.bridge.step()
     scene.clock.now += TTL
-    scene.other.hold()
+    scene.other.take_or_renew_if_due()
     scene.clock.now += TTL
-    assert scene.other.hold()
+    assert scene.other.take_or_renew_if_due()
     scene.bridge.step()
     scene.other.release()
     reads = scene.vault.asked
-    assert scene.bridge.vault_due > scene.clock()
-    assert scene.bridge.lead()
+    assert scene.bridge.next_vault_read_at > scene.clock()
+    assert scene.bridge.try_to_lead()
     scene.bridge.step()
     assert scene.vault.asked == reads + 2  # once more before the update
 
@@ -268,7 +270,7 @@ def test_plan_changes_nothing_and_confirms_a_missing_path(scene: _Scene) -> None
     before, reads = scene.swarm.secrets(), scene.vault.asked
     pauses: list[float] = []
     scene.bridge.plan(pauses.append)
-    assert pauses == [SECOND_LOOK]
+    assert pauses == [CONFIRMATION_DELAY]
     assert scene.vault.asked == reads + 2
     assert scene.swarm.secrets() == before
 
@@ -276,10 +278,10 @@ def test_plan_changes_nothing_and_confirms_a_missing_path(scene: _Scene) -> None
 def test_remembered_times_shift_when_the_wall_clock_is_set(scene: _Scene) -> None:
     scene.rest()
     scene.bridge.step(vault=True)
-    due, reads = scene.bridge.vault_due, scene.vault.asked
+    due, reads = scene.bridge.next_vault_read_at, scene.vault.asked
     scene.ahead = -7200.0
     scene.bridge.step()
-    assert scene.bridge.vault_due == pytest.approx(due - 7200.0)
+    assert scene.bridge.next_vault_read_at == pytest.approx(due - 7200.0)
     assert "clock_set" in scene.events
     assert scene.vault.asked == reads
 
@@ -289,7 +291,7 @@ def test_full_decisions_are_spaced_by_their_cost(
     scene: _Scene, monkeypatch: pytest.MonkeyPatch, took: float, minutes: int
 ) -> None:
     scene.rest()
-    decide_all = Planner._decide_all  # noqa: SLF001 - no result shows a repeated decision
+    decide_all = IncrementalPlanner._decide_all  # noqa: SLF001 - no result shows a repeated decision
     times: list[float] = []
 
     def decide_slowly(*arguments: Any) -> None:
@@ -297,7 +299,7 @@ def test_full_decisions_are_spaced_by_their_cost(
         scene.clock.now += took
         decide_all(*arguments)
 
-    monkeypatch.setattr(Planner, "_decide_all", decide_slowly)
+    monkeypatch.setattr(IncrementalPlanner, "_decide_all", decide_slowly)
     for _ in range(13 * minutes + 10):
         scene.clock.now += INTERVAL
         scene.bridge.step()
@@ -312,15 +314,15 @@ def test_only_an_idle_leader_defers_a_decision_and_only_once(
     scene: _Scene, monkeypatch: pytest.MonkeyPatch, case: str, timeout: float, waits: list[float]
 ) -> None:
     if case == "standby":
-        scene.other.hold()
+        scene.other.take_or_renew_if_due()
     elif case == "rolling":
         scene.step()
         scene.step()
     else:
         scene.rest()
     waited: list[float] = []
-    monkeypatch.setattr("bridge.loop.watch.first_read_pause", lambda *_: 1000.0)
-    monkeypatch.setattr("bridge.loop.watch.Watch.wait_for_vault", waited.append)
+    monkeypatch.setattr("bridge.loop.watch.first_read_timeout", lambda *_: 1000.0)
+    monkeypatch.setattr("bridge.loop.watch.Observer.wait_for_vault", waited.append)
     scene.bridge.defer_next_decision(timeout)
     scene.step()
     scene.step()

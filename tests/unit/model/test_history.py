@@ -5,8 +5,14 @@ import pytest
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
-from bridge.model.stored.history import Attempt, Span, VersionHistory
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.history import RolloutAttempt, Span, VersionHistory
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    RollRecord,
+    quarantine_label_name,
+)
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import BLOCKED, GOOD, ROLL
@@ -26,26 +32,40 @@ def rollout(service, **fields):
 
 
 def quarantine(service, by):
-    return {aside_label(service): Quarantine(by, END, "why").write()}
+    return {quarantine_label_name(service): Quarantine(by, END, "why").write()}
 
 
 def note(reason, put):
-    return Annotate.on(history(2, {}).version, reason=reason, why="", put=put)
+    return Annotate.for_version(history(2, {}).version, reason=reason, why="", put=put)
 
 
 def test_failure_without_a_record_is_an_attempt_but_an_operators_rollback_is_not():
-    labels = rollout("a", done=END) | quarantine("b", By.FAILURE) | quarantine("c", By.OPERATOR)
-    assert history(2, labels).attempts == {"a": Attempt(START, END, ""), "b": Attempt("", "", END)}
+    labels = (
+        rollout("a", done=END)
+        | quarantine("b", QuarantineCause.FAILURE)
+        | quarantine("c", QuarantineCause.OPERATOR)
+    )
+    assert history(2, labels).attempts == {
+        "a": RolloutAttempt(START, END, ""),
+        "b": RolloutAttempt("", "", END),
+    }
 
 
 def test_only_an_operators_rollback_of_all_services_is_a_withdrawal():
-    assert history(2, quarantine("", By.OPERATOR)).withdrawal.at == END
-    assert history(2, quarantine("", By.FAILURE) | quarantine("a", By.OPERATOR)).withdrawal is None
+    assert history(2, quarantine("", QuarantineCause.OPERATOR)).operator_rollback.at == END
+    assert (
+        history(
+            2, quarantine("", QuarantineCause.FAILURE) | quarantine("a", QuarantineCause.OPERATOR)
+        ).operator_rollback
+        is None
+    )
 
 
 def test_setbacks_are_quarantines_and_then_blocks():
-    block = Blocked(reason=Reason.IMAGE_MISSING, why="", at=END, tries=2)
-    setbacks = history(2, {f"{BLOCKED}a": block.write()} | quarantine("b", By.FAILURE)).setbacks()
+    block = BlockedRollout(reason=Reason.IMAGE_MISSING, why="", at=END, tries=2)
+    setbacks = history(
+        2, {f"{BLOCKED}a": block.write()} | quarantine("b", QuarantineCause.FAILURE)
+    ).quarantines_and_blocks()
     assert [(setback.service_id, setback.what) for setback in setbacks] == [
         ("b", "set aside: it failed"),
         ("a", "is blocked (ImageMissing, tried 2 times)"),
@@ -69,14 +89,20 @@ def test_the_overlap_runs_from_the_first_rollout_until_the_version_is_good(label
 @pytest.mark.parametrize(
     ("record", "by", "expected"),
     [
-        ({}, By.FAILURE, ("add db_v2", False)),
-        ({"before": (reference("db_v1").write(),)}, By.FAILURE, ("db_v1 -> db_v2", False)),
-        ({"back": True}, By.FAILURE, ("db_v2 -> db_v3", True)),
-        ({"back": True}, By.OPERATOR, ("db_v3 -> db_v2", False)),
+        ({}, QuarantineCause.FAILURE, ("add db_v2", False)),
+        (
+            {"before": (reference("db_v1").write(),)},
+            QuarantineCause.FAILURE,
+            ("db_v1 -> db_v2", False),
+        ),
+        ({"back": True}, QuarantineCause.FAILURE, ("db_v2 -> db_v3", True)),
+        ({"back": True}, QuarantineCause.OPERATOR, ("db_v3 -> db_v2", False)),
     ],
 )
 def test_a_move_has_failed_only_if_it_rolls_back_from_a_failure(record, by, expected):
-    move = history(2, rollout("a", **record)).move("a", [history(3, quarantine("a", by)).version])
+    move = history(2, rollout("a", **record)).describe_rollout(
+        "a", [history(3, quarantine("a", by)).version]
+    )
     assert (move.text, move.failed) == expected
 
 
@@ -88,9 +114,9 @@ def test_a_move_has_failed_only_if_it_rolls_back_from_a_failure(record, by, expe
         (Reason.CONVERGED, rollout("a", at="damaged", done=END), (Event.CONVERGED, "a", 0, [])),
         (Reason.CONVERGED, {GOOD: END}, (Event.GOOD, "", 0, [])),
         (Reason.ADOPTED, {GOOD: END}, (Event.ADOPTED, "", 0, [])),
-        (Reason.ROLL_FAILED, quarantine("", By.FAILURE), (Event.SET_ASIDE, "", 1, [])),
+        (Reason.ROLL_FAILED, quarantine("", QuarantineCause.FAILURE), (Event.SET_ASIDE, "", 1, [])),
     ],
 )
 def test_a_write_names_its_transition(reason, put, expected):
     write = note(reason, put)
-    assert (write.transition, write.service_id, write.quarantines, write.durations) == expected
+    assert (write.log_event, write.service_id, write.quarantine_count, write.durations) == expected

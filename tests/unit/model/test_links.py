@@ -6,11 +6,11 @@ from dataclasses import replace
 from unittest.mock import Mock
 
 from bridge.decide.context import Context
-from bridge.decide.reuse.inputs import changed_inputs, changes_everything
+from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.memory import Memory
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.links import Links, changed_keys, secret_key
+from bridge.model.swarm.links import LinkIndex, changed_keys, secret_key
 from bridge.model.swarm.view import SwarmView
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -31,9 +31,9 @@ def view_of(secrets=(), services=()):
 
 
 def links_of(view, *configured):
-    links = Links()
-    links.follow_swarm(view)
-    links.follow_configuration(configured)
+    links = LinkIndex()
+    links.index_swarm(view)
+    links.index_configuration(configured)
     return links
 
 
@@ -52,7 +52,7 @@ def test_a_hand_made_secret_links_its_services_only_if_a_configured_secret_could
 
 def test_a_service_that_drops_a_version_still_leads_to_it():
     links = links_of(view_of([secret_of(1)], [service_of("api", "db_v1")]))
-    changed = links.follow_swarm(view_of([secret_of(1)], [service_of("api")]))
+    changed = links.index_swarm(view_of([secret_of(1)], [service_of("api")]))
     assert links.group_of(changed).secrets == {"db"}
     assert not links.group_of([service_of("api").id]).secrets
 
@@ -68,16 +68,16 @@ def inputs_of(secret, paths):
 
 def test_another_setting_or_an_earlier_time_changes_everything():
     inputs = inputs_of(wanted("db"), {})
-    assert not changes_everything(inputs, replace(inputs, now=NOW + 1))
-    assert changes_everything(inputs, replace(inputs, now=NOW - 1))
+    assert not needs_full_decision(inputs, replace(inputs, now=NOW + 1))
+    assert needs_full_decision(inputs, replace(inputs, now=NOW - 1))
     limited = replace(inputs.desired, max_services=1)
-    assert changes_everything(inputs, replace(inputs, desired=limited))
+    assert needs_full_decision(inputs, replace(inputs, desired=limited))
 
 
 def test_a_write_to_rotate_on_concerns_the_secret():
     secret = replace(wanted("db"), lease=LeaseRules(rotate_on=OTHER))
     before, after = (inputs_of(secret, {OTHER: document(version)}) for version in (1, 2))
-    assert secret_key("db") in set(changed_inputs(before, after))
+    assert secret_key("db") in set(changed_input_keys(before, after))
 
 
 def test_the_secrets_of_one_path_are_judged_once_for_all_of_them():

@@ -9,12 +9,12 @@ import pytest
 from bridge.model.reasons import Reason
 from bridge.model.swarm.spec import Swap
 from bridge.sources.static.source import StaticRoles
-from tests.support.builders import ROLE, minted
+from tests.support.builders import ROLE, second_generation_action
 
 MOVE = Swap(
     secret="db", to_id="id-2", to_name="db_v2", from_name="db_v1", replaces=frozenset({"id-1"})
 )
-ISSUE = minted(Reason.ROTATION_DUE)
+ISSUE = second_generation_action(Reason.ROTATION_DUE)
 PAIR = StaticRoles("", "database", ("a", "b"))
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.ended_tasks import with_ends_dated
+from bridge.model.swarm.finished_tasks import with_finish_times_corrected
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.task_history import TaskHistory, TaskOutcome, outcome_of
 from tests.support.builders import NOW, service_of, task_of
@@ -52,12 +52,12 @@ STAYED_UP = RollRecord(before=(), index=1, at="", uptime=3600)
 HAD_RUNS = replace(STAYED_UP, run=5.0)
 KINDS = {
     "unknown": (API, None),
-    "server": (replace(API, declared=ServiceKind.SERVER), HAD_RUNS),
-    "checked": (replace(API, serves=True), None),
+    "server": (replace(API, configured_kind=ServiceKind.SERVER), HAD_RUNS),
+    "checked": (replace(API, looks_like_server=True), None),
     "guessed": (API, STAYED_UP),
     "rolled by 0.5.0": (API, replace(STAYED_UP, uptime=0)),
-    "worker": (replace(API, declared=ServiceKind.WORKER, serves=True), STAYED_UP),
-    "checked worker": (replace(API, serves=True), HAD_RUNS),
+    "worker": (replace(API, configured_kind=ServiceKind.WORKER, looks_like_server=True), STAYED_UP),
+    "checked worker": (replace(API, looks_like_server=True), HAD_RUNS),
 }
 STOPS = [ended(20, state="complete"), ended(10, state="complete")]
 AFTER_AN_HOUR = [ended(20, state="complete", created=NOW - 3600), STOPS[1]]
@@ -106,8 +106,8 @@ HISTORIES = {
 def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
     kind, tasks, unhealthy, must_stay_up, blamed = HISTORIES[case]
     service, record = KINDS[kind]
-    history = TaskHistory.of(service, with_ends_dated([*tasks, running(5)]), record)
-    assert bool(history.loop_to_report(NOW)) == unhealthy
+    history = TaskHistory.of(service, with_finish_times_corrected([*tasks, running(5)]), record)
+    assert bool(history.failure_loop_to_report(NOW)) == unhealthy
     assert any(history.failures_delaying_success("id-db_v2", NOW)) == must_stay_up
     assert history.blames_version("id-db_v2", 0.0, NOW) == blamed
 
@@ -117,8 +117,8 @@ def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
     [
         ({"written": NOW - 10}, False),
         ({"written": NOW - 31}, False),
-        ({"written": NOW - 31, "scaled": True}, True),
-        ({"written": NOW - 10, "scaled": True}, False),
+        ({"written": NOW - 31, "last_write_scaled": True}, True),
+        ({"written": NOW - 10, "last_write_scaled": True}, False),
         ({"written": NOW - 10, "update": UpdateState.COMPLETED}, True),
         ({"written": NOW - 10, "created": NOW - 31}, True),
     ],
@@ -126,7 +126,7 @@ def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
 )
 def test_a_write_that_restarts_no_task_explains_none(write, is_explained):
     history = TaskHistory.of(replace(API, **write), [running(30)])
-    assert any(history.unexplained_tasks(NOW)) != is_explained
+    assert any(history.tasks_that_may_hide_crashes(NOW)) != is_explained
 
 
 @pytest.mark.parametrize("update", [UpdateState.ROLLBACK_STARTED, UpdateState.COMPLETED])
@@ -134,7 +134,7 @@ def test_a_write_that_restarts_no_task_explains_none(write, is_explained):
 def test_an_update_may_have_displaced_the_crashes_before_a_single_one(update, oldest, is_explained):
     service = replace(API, update=update, written=NOW - 3)
     tasks = [ended(oldest, state="shutdown"), ended(4, **CRASH), running(2)]
-    assert any(TaskHistory.of(service, tasks).unexplained_tasks(NOW)) != is_explained
+    assert any(TaskHistory.of(service, tasks).tasks_that_may_hide_crashes(NOW)) != is_explained
 
 
 def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
@@ -148,7 +148,7 @@ def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
 def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash(spec):
     old = ended(10, **CRASH, created=NOW - 3600)
     beside = replace(ended(1800, **CRASH), **spec)
-    assert with_ends_dated([old, beside, running(9)])[0].seen == NOW - 10
+    assert with_finish_times_corrected([old, beside, running(9)])[0].seen == NOW - 10
 
 
 def test_a_run_of_an_update_counts_although_the_old_task_has_outlived_it():
@@ -159,11 +159,13 @@ def test_a_run_of_an_update_counts_although_the_old_task_has_outlived_it():
 
 
 def test_a_replaced_task_ends_after_its_successor_was_created():
-    assert with_ends_dated([ended(10, state="shutdown"), running(12)])[0].seen == NOW - 10
+    assert (
+        with_finish_times_corrected([ended(10, state="shutdown"), running(12)])[0].seen == NOW - 10
+    )
 
 
 def test_crashes_before_an_update_are_no_loop_once_a_write_has_cleared_its_time():
     between = replace(ended(100, state="shutdown"), secret_ids=frozenset({"id-db_v1"}))
     tasks = [ended(210, **CRASH), ended(200, **CRASH), between, running(90)]
     service = replace(API, update=None, update_started=0.0)
-    assert TaskHistory.of(service, tasks).loop_to_report(NOW) is None
+    assert TaskHistory.of(service, tasks).failure_loop_to_report(NOW) is None

@@ -32,7 +32,7 @@ class Polled:
         self.watcher = VaultWatcher(
             vault, lambda: vault, desired, polling_settings(interval, at_rest), clock
         )
-        self.watcher.catch_up()
+        self.watcher.read_all_due()
 
     def metadata(self, path, **_):
         self.reads.append((self.now, path))
@@ -43,8 +43,8 @@ class Polled:
     def run(self, seconds):
         """Let time pass; return the paths that were read."""
         end, before = self.now + seconds, len(self.reads)
-        while self.watcher.due < end:
-            self.now = max(self.now, self.watcher.due)
-            self.watcher.catch_up()
+        while self.watcher.next_due_at < end:
+            self.now = max(self.now, self.watcher.next_due_at)
+            self.watcher.read_all_due()
         self.now = end
         return [path for _, path in self.reads[before:]]

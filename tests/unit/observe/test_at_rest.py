@@ -8,8 +8,8 @@ import pytest
 
 from bridge.check.folder_lists import check_period
 from bridge.model.configuration.settings import StatusSettings
-from bridge.model.vault.folder import Unit
-from bridge.observe.vault.pace import Load, pace_of
+from bridge.model.vault.folder import ReadUnit
+from bridge.observe.vault.pace import PollLoad, poll_periods_for
 from bridge.observe.vault.schedule import VaultSchedule
 from bridge.sources.kv.source import KvPrefix
 from bridge.sources.static.source import StaticRoles
@@ -17,7 +17,7 @@ from tests.support.builders import PATH, ROLE
 from tests.unit.observe.polled_vault import Polled, polling_settings
 
 ROLES = [ROLE, StaticRoles("", "db", ("a",)), StaticRoles("", "db", ("b", "c"))]
-UNITS = [Unit((source,)) for source in (PATH, KvPrefix("", "kv", "apps"), *ROLES)]
+UNITS = [ReadUnit((source,)) for source in (PATH, KvPrefix("", "kv", "apps"), *ROLES)]
 
 
 @pytest.mark.parametrize(
@@ -51,9 +51,9 @@ def test_a_restore_is_seen_on_all_paths_at_once():
 
 
 def test_static_roles_and_leases_keep_their_pace():
-    load = Load.of(UNITS, lookups=2)
-    usual = pace_of(load, polling_settings())
-    slowed = pace_of(load, polling_settings(at_rest=30))
+    load = PollLoad.of(UNITS, lookups=2)
+    usual = poll_periods_for(load, polling_settings())
+    slowed = poll_periods_for(load, polling_settings(at_rest=30))
     changed = [part.subject for part in slowed.parts if part not in usual.parts]
     assert changed == ["KV paths", "roles"]
     schedule = VaultSchedule(UNITS, 5, 0, at_rest=30)
@@ -73,7 +73,7 @@ def test_static_roles_and_leases_keep_their_pace():
     ],
 )
 def test_check_names_a_setting_that_helps(sources, lookups, interval, at_rest, advice):
-    load = Load.of([Unit((source,)) for source in sources], lookups=lookups)
+    load = PollLoad.of([ReadUnit((source,)) for source in sources], lookups=lookups)
     settings = replace(polling_settings(at_rest=at_rest), poll_interval=interval)
     (finding,) = check_period(len(sources), load.units, settings, load)
     assert advice in finding.message
@@ -89,7 +89,7 @@ def test_check_names_no_setting_if_none_helps():
 def test_the_estimate_is_the_sum_of_its_named_parts():
     settings = polling_settings(at_rest=30)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
-    (finding,) = check_period(11, 11, settings, Load(11, urgent=1))
+    (finding,) = check_period(11, 11, settings, PollLoad(11, urgent=1))
     assert "each of 10 KV paths in Vault is polled every 30s. That makes 118,080" in finding.message
     assert (
         "28,800 for KV paths, 86,400 for single static roles, 2,880 for `vault.status`"

@@ -21,7 +21,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import lease_labels
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import (
@@ -30,16 +30,16 @@ from bridge.model.versions.labels import (
     LAYOUT,
     NewerLayout,
     labels_of,
-    must_know_layout,
+    require_known_layout,
 )
-from bridge.model.versions.source import ONE_LIFE, Identity
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.observe.vault.read import look_at_generation, look_at_vault
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.observe.vault.read import look_up_generation, read_vault_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 from tests.support.builders import created, desired_of, document, identity, wanted
 from tests.support.fakes import Clock, FakeSwarm
 
@@ -111,7 +111,7 @@ def _scene(on: int = 4) -> tuple[FakeSwarm, Desired]:
 
 
 def _plan(fake: Any, desired: Desired) -> tuple[SwarmView, Plan]:
-    view = look_at_swarm(cast("Swarm", fake), "default", 2e9)
+    view = read_swarm_view(cast("Swarm", fake), "default", 2e9)
     vault = VaultView(as_of=2e9, paths={desired.secrets[0].source: document(4), OTHER: document(1)})
     return view, decide(desired, World(vault, view), Memory(), 2e9)
 
@@ -142,7 +142,7 @@ def test_damaged_object_blocks_removals_but_not_other_secrets(kind: str) -> None
                 assert _creates(plan) == {"other"}, (kind, key_path, junk)
             holds = [h for h in plan.holds if h.reason == Reason.NOT_UNDERSTOOD and not h.secret]
             assert len(holds) == bool(view.unread), (kind, key_path, junk)
-            assert not (view.blind and _removes(plan)), (kind, key_path, junk)
+            assert not (view.has_unparsed_objects and _removes(plan)), (kind, key_path, junk)
             if view.unread and kind == "nodes":
                 assert not any(task.lost for task in view.tasks), (key_path, junk)
 
@@ -162,7 +162,7 @@ def test_unreadable_possible_user_blocks_all_removals(kind: str, place: tuple[An
     """I1, I4."""
     fake, desired = _scene()
     view, plan = _plan(_Damaged(fake, kind, place, 7), desired)
-    assert view.blind
+    assert view.has_unparsed_objects
     assert not _removes(plan)
 
 
@@ -185,7 +185,7 @@ def test_labels_of_a_newer_bridge_hold_the_secret_and_say_so() -> None:
     assert condition.reason == Reason.NOT_UNDERSTOOD
     assert "db_v4 (its labels are of layout 4, written by a newer bridge" in condition.message
     assert "this one knows 3: update it" in condition.message
-    assert view.blind
+    assert view.has_unparsed_objects
     assert not _removes(plan)
     assert _creates(plan) == {"other"}
     assert not any("api" in action.summary for chain in plan.chains for action in chain)
@@ -206,11 +206,11 @@ def test_labels_of_a_newer_bridge_hold_the_secret_and_say_so() -> None:
 def test_only_layouts_of_our_own_instance_matter(instance: str, layout: str, known: bool) -> None:
     labels = {INSTANCE: instance, LAYOUT: layout}
     if known:
-        must_know_layout(labels, "default")
+        require_known_layout(labels, "default")
     else:
         with pytest.raises(NewerLayout):
-            must_know_layout(labels, "default")
-    must_know_layout({INSTANCE: instance}, "default")  # made before layouts had a number
+            require_known_layout(labels, "default")
+    require_known_layout({INSTANCE: instance}, "default")  # made before layouts had a number
 
 
 def test_a_state_config_that_is_not_understood_is_lost() -> None:
@@ -251,14 +251,14 @@ _JUNK = (*JUNK, GONE, -1, 1e400, "9999-99-99T00:00:00Z", "0001-01-01T00:00:00Z")
 def test_damaged_path_metadata_does_not_affect_other_paths() -> None:
     """The other path is still read and decided on."""
     fake, desired = _scene()
-    swarm = look_at_swarm(cast("Swarm", fake), "default", 2e9)
+    swarm = read_swarm_view(cast("Swarm", fake), "default", 2e9)
     for key_path in _key_paths(_METADATA):
         for junk in _JUNK:
             damaged = _damaged([_METADATA], key_path, junk)
             answers = {"apps/db": damaged[0] if damaged else {}, "apps/other": _METADATA}
             kv = SimpleNamespace(metadata=lambda path, a=answers, **_: a[path.path])
             vault = SimpleNamespace(kv=kv)
-            vault_view = look_at_vault(cast("Vault", vault), Units(desired.sources), 2e9)
+            vault_view = read_vault_view(cast("Vault", vault), ReadUnits(desired.sources), 2e9)
             assert isinstance(vault_view.paths[OTHER], KvDocument), (key_path, junk)
             _can_be_ordered(vault_view.paths[desired.secrets[0].source])
             decide(desired, World(vault_view, swarm), Memory(), 2e9)
@@ -268,13 +268,13 @@ def _can_be_ordered(document: object) -> None:
     """Fail if the document has a time that would only turn out unreadable in a decision."""
     if isinstance(document, KvDocument):
         for time in (document.path_created, *(v.created for v in document.versions.values())):
-            instant(time)
+            parse_nanoseconds(time)
 
 
 def test_damaged_lease_answer_does_not_raise() -> None:
     """The lease is reported as unknown instead."""
     role = DatabaseRole("", "database", "app")
-    labels = labels_of("default", "db", Identity(role, ONE_LIFE, 1, created(1)))
+    labels = labels_of("default", "db", Identity(role, ROLE_PATH_CREATED, 1, created(1)))
     labels |= lease_labels(f"{role.lease_prefix}x", "accessor", "app")
     version = SecretVersion.read(DockerSecret("id-db_v1", "db_v1", 1e9, labels))
     assert version
@@ -288,4 +288,4 @@ def test_damaged_lease_answer_does_not_raise() -> None:
                 is_ours=lambda token, _: "id" not in token,
             )
             vault = cast("Vault", SimpleNamespace(leases=leases, namespace=""))
-            look_at_generation(vault, version, 2e9)
+            look_up_generation(vault, version, 2e9)

@@ -14,15 +14,15 @@ from bridge.model.stored.leased import lease_labels
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Document, Life, Unreadable
 from bridge.model.versions.labels import labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
-from bridge.observe.swarm.read import look_at_swarm, see_swarm
-from bridge.observe.vault.cache import MOST_HUNG
-from bridge.observe.vault.read import look_at_generation, look_at_vault, read_life
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.observe.swarm.read import observe_whole_swarm, read_swarm_view
+from bridge.observe.vault.cache import MAX_TIMEOUTS_IN_A_ROW
+from bridge.observe.vault.read import look_up_generation, parse_lifetime, read_vault_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import Units
+from bridge.sources.units import ReadUnits
 from tests.support.builders import NOW, created, desired_of, wanted
 from tests.support.fakes import Clock, FakeSwarm, Json, NoFolders
 
@@ -55,7 +55,9 @@ class _Vault:
 
 def _read_paths(vault: _Vault, count: int = 6) -> dict[str, Document | Unreadable]:
     secrets = [wanted(f"s{n}", path=KvPath("", "kv", f"p{n}")) for n in range(count)]
-    view = look_at_vault(cast("Vault", vault), Units(desired_of(secrets=secrets).sources), 0.0)
+    view = read_vault_view(
+        cast("Vault", vault), ReadUnits(desired_of(secrets=secrets).sources), 0.0
+    )
     return {str(path): answer for path, answer in view.paths.items()}
 
 
@@ -82,19 +84,19 @@ def test_read_gives_up_after_several_hanging_paths() -> None:
     error = VaultUnreachable("no answer in time", everywhere=True, hung=True)
     vault = _Vault({f"p{n}": error for n in range(9)}, up=True)
     _read_paths(vault, 9)
-    assert len(vault.asked) == MOST_HUNG + 1
+    assert len(vault.asked) == MAX_TIMEOUTS_IN_A_ROW + 1
 
 
 def test_custody_token_of_another_configuration_is_still_looked_up() -> None:
     """Its lease is then known to be alive, and is kept."""
     role = DatabaseRole("", "database", "app")
-    labels = labels_of("default", "db", Identity(role, ONE_LIFE, 1, created(1)))
+    labels = labels_of("default", "db", Identity(role, ROLE_PATH_CREATED, 1, created(1)))
     labels |= lease_labels(f"{role.lease_prefix}x", "accessor", "app")
     version = SecretVersion.read(DockerSecret("id-db_v1", "db_v1", NOW, labels))
     raw = {"ttl": 60, "issue_time": created(1), "expire_time": created(2)}
     leases = SimpleNamespace(lease=lambda _: raw, token=lambda _: raw, is_ours=lambda *_: False)
     assert version is not None
-    view = look_at_generation(
+    view = look_up_generation(
         cast("Vault", SimpleNamespace(leases=leases, namespace="")), version, NOW
     )
     assert isinstance(view.lease, Life)
@@ -105,7 +107,7 @@ def test_custody_token_of_another_configuration_is_still_looked_up() -> None:
 
 def test_token_without_an_expiry_is_parsed() -> None:
     """A KV version may name a root token, which has no ``issue_time`` either."""
-    life = read_life({"ttl": 0, "expire_time": None, "creation_time": 1}, NOW)
+    life = parse_lifetime({"ttl": 0, "expire_time": None, "creation_time": 1}, NOW)
     assert life.ends > NOW + 86400
     assert life.renewed
 
@@ -126,7 +128,7 @@ def test_service_in_only_one_of_the_two_listings_may_exist() -> None:
     swarm = Passing(Clock())
     former = swarm.deploy("former", 1, "pause")
     stays = swarm.deploy("stays", 1, "pause")
-    view = see_swarm(cast("Swarm", swarm), "default", NOW).view
+    view = observe_whole_swarm(cast("Swarm", swarm), "default", NOW).view
     assert {service.id: service.torn for service in view.services} == {former: True, stays: False}
     assert view.unclear == {s["ID"] for s in swarm.services()} - {stays}
 
@@ -142,7 +144,7 @@ def test_a_command_repeats_an_inconsistent_read_but_not_for_ever(changes, torn):
         return tasks(*ids)
 
     swarm.tasks = changing
-    assert look_at_swarm(swarm, "default", NOW).torn == torn
+    assert read_swarm_view(swarm, "default", NOW).is_inconsistent == torn
 
 
 @pytest.mark.parametrize(
@@ -185,5 +187,5 @@ def test_a_global_service_shall_have_a_task_on_each_of_its_nodes(
 
     swarm = Everywhere(Clock(), nodes=2)
     swarm.deploy("agent", 1, "continue")
-    (service,) = look_at_swarm(cast("Swarm", swarm), "default", NOW).services
+    (service,) = read_swarm_view(cast("Swarm", swarm), "default", NOW).services
     assert service.desired_tasks == count

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from bridge.check.logins_and_probes import check_probes
-from bridge.model.configuration.probe import Probe, Verification, Verified
+from bridge.model.configuration.probe import Probe, Verification, VerificationResult
 from bridge.model.reporting.findings import Level
-from bridge.observe.verifier import MOST, Verifier
-from bridge.servers.attempt import Attempt
+from bridge.observe.verifier import MAX_PARALLEL_ATTEMPTS, Verifier
+from bridge.servers.probe_attempt import ProbeAttempt
 from tests.support.builders import desired_of
 
 CANARY = "c4n4ry"
@@ -42,12 +42,12 @@ def address() -> Iterator[str]:
 
 def test_a_url_has_to_answer_as_expected(address: str) -> None:
     def ask(path: str, expect: int = 200) -> str:
-        return Attempt(Probe(services="*", http=address + path, expect=expect), "204").run()
+        return ProbeAttempt(Probe(services="*", http=address + path, expect=expect), "204").run()
 
     assert ask("/200") == ask("/{service}", 204) == ask("/302", 302) == ""
     assert ask("/503") == "its URL answered with status 503"
     assert ask("/302") == "its URL answered with status 302"
-    gone = Attempt(Probe(services="*", http="http://127.0.0.1:1/"), "api").run()
+    gone = ProbeAttempt(Probe(services="*", http="http://127.0.0.1:1/"), "api").run()
     assert gone == "its URL cannot be reached (ConnectionError)"
 
 
@@ -63,13 +63,13 @@ def test_a_command_has_to_exit_with_0(script: str, failure: str) -> None:
     """The command gets the service's name, and its output is discarded."""
     timeout = 0.1 if "within" in failure else 10.0
     probe = Probe(services="*", command=("sh", "-c", script, "{service}"), timeout=timeout)
-    assert Attempt(probe, "api").run() == failure
+    assert ProbeAttempt(probe, "api").run() == failure
 
 
 def test_missing_command_fails_the_attempt() -> None:
     probe = Probe(services="*", command=("/no/such/program",))
     message = "the command cannot be run (No such file or directory)"
-    assert Attempt(probe, "api").run() == message
+    assert ProbeAttempt(probe, "api").run() == message
 
 
 class _Scene:
@@ -80,12 +80,12 @@ class _Scene:
         self.wakeups = threading.Semaphore(0)
         self.verifier = Verifier(lambda: self.now)
 
-    def after(self, *wanted: Verification, results: int = 1) -> list[Verified]:
+    def after(self, *wanted: Verification, results: int = 1) -> list[VerificationResult]:
         """Request verifications, wait for that many results, and return the known ones."""
-        self.verifier.want(wanted)
+        self.verifier.set_requested(wanted)
         for _ in range(results):
             assert self.wakeups.acquire(timeout=30)
-        by_verification = self.verifier.found()
+        by_verification = self.verifier.results()
         return [by_verification[verification] for verification in wanted]
 
 
@@ -95,18 +95,18 @@ def test_verification_retries_and_continues_after_failing(tmp_path: Path) -> Non
     wanted, scene = Verification("api", frozenset("a"), probe), _Scene()
     message = "the command exited with code 1"
     with scene.verifier.watching(scene.wakeups.release):
-        assert scene.after(wanted) == [Verified(None, message)]
+        assert scene.after(wanted) == [VerificationResult(None, message)]
         scene.now = 4.0
-        assert scene.after(wanted, results=0) == [Verified(None, message)]  # not yet due
+        assert scene.after(wanted, results=0) == [VerificationResult(None, message)]  # not yet due
         scene.now = 5.0
-        assert scene.after(wanted) == [Verified(False, f"{message}, 2 times in a row")]
+        assert scene.after(wanted) == [VerificationResult(False, f"{message}, 2 times in a row")]
         healthy.touch()
         scene.now = 10.0
-        assert scene.after(wanted) == [Verified(True)]
+        assert scene.after(wanted) == [VerificationResult(True)]
         healthy.unlink()
         scene.now = 99.0
-        assert scene.after(wanted, results=0) == [Verified(True)]
-    assert scene.verifier.found() == {}
+        assert scene.after(wanted, results=0) == [VerificationResult(True)]
+    assert scene.verifier.results() == {}
 
 
 def test_hanging_attempts_time_out_and_concurrency_is_limited(tmp_path: Path) -> None:
@@ -114,15 +114,19 @@ def test_hanging_attempts_time_out_and_concurrency_is_limited(tmp_path: Path) ->
     begun.mkdir()
     script = f"touch {begun}/$0; sleep 600"
     probe = Probe(services="*", command=("sh", "-c", script, "{service}"), timeout=600.0, retries=1)
-    many = [Verification(f"s{n}", frozenset("a"), probe) for n in range(MOST + 1)]
+    many = [Verification(f"s{n}", frozenset("a"), probe) for n in range(MAX_PARALLEL_ATTEMPTS + 1)]
     scene = _Scene()
     with scene.verifier.watching(scene.wakeups.release):
         scene.after(*many, results=0)
         scene.now = 700.0  # past their timeout on this clock
-        results = scene.after(*many, results=MOST)
-        assert [result.passed for result in results] == [False] * MOST + [None]
+        results = scene.after(*many, results=MAX_PARALLEL_ATTEMPTS)
+        assert [result.passed for result in results] == [False] * MAX_PARALLEL_ATTEMPTS + [None]
         assert "timed out" in results[0].message
-        running = [thread for thread in threading.enumerate() if thread.name == f"verify s{MOST}"]
+        running = [
+            thread
+            for thread in threading.enumerate()
+            if thread.name == f"verify s{MAX_PARALLEL_ATTEMPTS}"
+        ]
     for thread in running:
         thread.join(timeout=30)
         assert not thread.is_alive()
@@ -131,13 +135,15 @@ def test_hanging_attempts_time_out_and_concurrency_is_limited(tmp_path: Path) ->
 def test_services_that_never_pass_keep_no_other_waiting() -> None:
     """Each of their attempts may last longer than the interval before the next."""
     fails = Probe(services="s*", command=("false",), interval=1.0)
-    many = [Verification(f"s{n}", frozenset("a"), fails) for n in range(MOST)]
+    many = [Verification(f"s{n}", frozenset("a"), fails) for n in range(MAX_PARALLEL_ATTEMPTS)]
     healthy = Verification("well", frozenset("a"), Probe(services="well", command=("true",)))
     scene = _Scene()
     with scene.verifier.watching(scene.wakeups.release):
-        scene.after(*many, results=MOST)
+        scene.after(*many, results=MAX_PARALLEL_ATTEMPTS)
         scene.now = 2.0
-        assert scene.after(*many, healthy, results=MOST)[-1] == Verified(True)
+        assert scene.after(*many, healthy, results=MAX_PARALLEL_ATTEMPTS)[-1] == VerificationResult(
+            True
+        )
 
 
 def test_a_check_verifies_each_service_once_as_it_is_now() -> None:

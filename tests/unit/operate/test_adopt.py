@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from bridge.model.content.payload import Concealed
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.operate.adopt import Compared, compare
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.operate.adopt import HandMadeComparison, compare_with_vault
 from tests.support.builders import wanted
 from tests.support.fakes import Clock, FakeSwarm, FakeVault
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-def _compared(versions: list[str], **by_hand: str) -> dict[str, Compared]:
+def _compared(versions: list[str], **by_hand: str) -> dict[str, HandMadeComparison]:
     """Compare hand-made Docker secrets with the given versions; return the results by name."""
     clock = Clock()
     vault, swarm = FakeVault(clock), FakeSwarm(clock)
@@ -24,8 +24,8 @@ def _compared(versions: list[str], **by_hand: str) -> dict[str, Compared]:
     for name, value in by_hand.items():
         swarm.create_secret(name, Concealed(value.encode()), {})
     servers = cast("Vault", vault), cast("Swarm", swarm)
-    view = look_at_swarm(servers[1], "default", clock())
-    by_name = compare(wanted("db"), "default", servers, view, clock())
+    view = read_swarm_view(servers[1], "default", clock())
+    by_name = compare_with_vault(wanted("db"), "default", servers, view, clock())
     return {compared.docker.name: compared for compared in by_name}
 
 

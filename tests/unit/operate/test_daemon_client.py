@@ -13,7 +13,7 @@ import pytest
 
 from bridge.config import Configuration
 from bridge.health import endpoint
-from bridge.health.endpoint import answering
+from bridge.health.endpoint import serving_queries
 from bridge.loop.controller import Loop
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.cycle.memory import Backoff, Memory
@@ -26,7 +26,7 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import VANISHED
 from bridge.model.versions.source import Source
 from bridge.operate import daemon_client
-from bridge.operate.daemon_client import plan_beside, tell
+from bridge.operate.daemon_client import plan_from_local_snapshot, snapshot_for_command
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -62,8 +62,8 @@ def _configuration(paths: Sequence[Source] = PATHS, **vault: Any) -> Configurati
 @pytest.fixture(autouse=True)
 def _swarm(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(daemon_client, "Swarm", lambda _: SimpleNamespace(close=lambda: None))
-    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_, **__: SWARM)
-    monkeypatch.setattr(daemon_client, "SECOND_LOOK", 0.0)
+    monkeypatch.setattr(daemon_client, "read_swarm_view", lambda *_, **__: SWARM)
+    monkeypatch.setattr(daemon_client, "CONFIRMATION_DELAY", 0.0)
     # Bridges of tests that run at the same time on this machine have other addresses.
     monkeypatch.setattr(endpoint, "_address", lambda name: f"\0{name}-{os.getpid()}")
 
@@ -73,10 +73,12 @@ def _running(
     get_snapshot: Callable[[float, Sequence[Source]], VaultView | None], memory: Memory = Memory()
 ) -> Iterator[None]:
     configuration = _configuration()
-    loop = cast("Loop", SimpleNamespace(told=get_snapshot, memory=memory))
+    loop = cast("Loop", SimpleNamespace(vault_snapshot=get_snapshot, memory=memory))
     vault = configuration.settings.vault
     instance = configuration.desired.instance
-    with answering(instance, lambda: Health(True, ""), lambda again: tell(loop, vault, again)):
+    with serving_queries(
+        instance, lambda: Health(True, ""), lambda again: snapshot_for_command(loop, vault, again)
+    ):
         yield
 
 
@@ -85,9 +87,9 @@ def _never(_sources: Sequence[Source]) -> VaultView:
 
 
 def test_snapshot_is_used_if_the_bridge_watches_all_configured_paths() -> None:
-    assert plan_beside(_configuration(), _never) is None
+    assert plan_from_local_snapshot(_configuration(), _never) is None
     with _running(lambda *_: WATCHED):
-        result = plan_beside(_configuration(PATHS[:2]), _never)
+        result = plan_from_local_snapshot(_configuration(PATHS[:2]), _never)
         assert result is not None
         _, planned, snapshot = result
         assert {c.vault_version for c in planned.conditions} == {1}
@@ -103,17 +105,17 @@ def test_snapshot_is_used_if_the_bridge_watches_all_configured_paths() -> None:
 )
 def test_snapshot_of_another_vault_is_not_used(other: Configuration) -> None:
     with _running(lambda *_: WATCHED):
-        assert plan_beside(other, _never) is None
+        assert plan_from_local_snapshot(other, _never) is None
 
 
 def test_missing_snapshot_or_one_of_another_release_is_not_used(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     with _running(lambda *_: None):
-        assert plan_beside(_configuration(), _never) is None
+        assert plan_from_local_snapshot(_configuration(), _never) is None
     with _running(lambda *_: WATCHED):
         monkeypatch.setattr(daemon_client, "write_view", lambda _: {"as_of": NOW, "paths": 7})
-        assert plan_beside(_configuration(), _never) is None
+        assert plan_from_local_snapshot(_configuration(), _never) is None
 
 
 def test_few_unwatched_paths_are_read_from_vault() -> None:
@@ -126,13 +128,15 @@ def test_few_unwatched_paths_are_read_from_vault() -> None:
         return own
 
     with _running(lambda *_: WATCHED):
-        result = plan_beside(_configuration([*PATHS, *few]), read_vault)
+        result = plan_from_local_snapshot(_configuration([*PATHS, *few]), read_vault)
         assert result is not None
         assert (queried, result[2].asked) == ([few], 2)
         assert [c.vault_version for c in result[1].conditions] == [1, 1, 1, 7, 7]
-        assert plan_beside(_configuration(few), _never) is None  # it watches none of them
+        # it watches none of them
+        assert plan_from_local_snapshot(_configuration(few), _never) is None
         slow = _configuration([*PATHS, *few], max_rps=0.5)
-        assert plan_beside(slow, _never) is None  # reading all paths itself is no slower
+        # reading all paths itself is no slower
+        assert plan_from_local_snapshot(slow, _never) is None
 
 
 def test_missing_path_is_confirmed_by_another_read() -> None:
@@ -144,7 +148,7 @@ def test_missing_path_is_confirmed_by_another_read() -> None:
         return VaultView(as_of=NOW + len(refreshes), paths=paths)
 
     with _running(get_snapshot):
-        result = plan_beside(_configuration(), _never)
+        result = plan_from_local_snapshot(_configuration(), _never)
     assert refreshes == [[], [PATHS[1]]]
     assert result is not None
     assert [hold.reason for hold in result[1].holds] == [Reason.PATH_MISSING]
@@ -157,13 +161,13 @@ def test_a_lease_that_the_bridge_knows_to_be_gone_is_not_doubted(
     twice = ",".join(timestamp(NOW - ago) for ago in (3000, 10))
     lost = generation_secret(3, labels={VANISHED: twice})
     world = leased_world([lost], [service_of("api", "db_v3")], {"db_v3": seen(Gone(), Gone())})
-    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_, **__: world.swarm)
+    monkeypatch.setattr(daemon_client, "read_swarm_view", lambda *_, **__: world.swarm)
     monkeypatch.setattr(
         daemon_client, "time", SimpleNamespace(time=lambda: NOW, sleep=lambda _: None)
     )
     configuration = replace(_configuration(), desired=desired_of(secrets=[leased("api")]))
     with _running(lambda *_: world.vault, Memory(vanished={"id-db_v3": NOW - 5})):
-        result = plan_beside(configuration, _never)
+        result = plan_from_local_snapshot(configuration, _never)
     assert result is not None
     assert result[1].conditions[0].reason == Reason.LEASE_UNSTABLE
 
@@ -173,7 +177,7 @@ def test_failed_renewal_is_reported_as_a_hold(monkeypatch: pytest.MonkeyPatch) -
     secret = generation_secret(1)
     views = {"db_v1": seen(life(450.0, 150.0), custody())}
     world = leased_world([secret], [service_of("api", "db_v1")], views)
-    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_, **__: world.swarm)
+    monkeypatch.setattr(daemon_client, "read_swarm_view", lambda *_, **__: world.swarm)
     monkeypatch.setattr(
         daemon_client, "time", SimpleNamespace(time=lambda: NOW, sleep=lambda _: None)
     )
@@ -181,7 +185,7 @@ def test_failed_renewal_is_reported_as_a_hold(monkeypatch: pytest.MonkeyPatch) -
     refused = Backoff(tries=3, until=NOW + 5, message="no such role", passes=False)
     memory = Memory(backoffs={"renew the lease db_v1": refused})
     with _running(lambda *_: world.vault, memory):
-        result = plan_beside(configuration, _never)
+        result = plan_from_local_snapshot(configuration, _never)
     assert result is not None
     (hold,) = [hold for hold in result[1].holds if hold.reason == Reason.RENEWAL_FAILED]
     assert "no such role" in hold.message

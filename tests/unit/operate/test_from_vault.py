@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.commands.vault_requests import BadRequest, understand
+from bridge.decide.commands.vault_requests import BadRequest, parse_request
 from bridge.errors import VaultRefused
 from bridge.model.configuration.settings import AuditSettings
 from bridge.model.reasons import Reason
@@ -13,8 +13,8 @@ from bridge.model.stored.requests import NEXT_GENERATION
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion
-from bridge.operate.from_vault import Origin, VaultOperator
-from bridge.operate.requests import WishRefused
+from bridge.operate.from_vault import RequestOrigin, VaultOperator
+from bridge.operate.requests import RequestRefused
 from bridge.report.status.requests import request_lines
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import NOW, desired_of, generation_secret, leased, leased_world
@@ -52,7 +52,7 @@ def stack():
 )
 def test_a_mistyped_request_is_refused_without_quoting_it(fields):
     with pytest.raises(BadRequest) as raised:
-        understand(fields, ["db"])
+        parse_request(fields, ["db"])
     assert VALUE not in str(raised.value)
 
 
@@ -211,15 +211,17 @@ def test_the_next_generation_is_approved_only_if_it_was_requested_before(asked_f
     desired = desired_of(secrets=[leased("api", rotate_on=KvPath("", "kv", "rotate"))])
     desired = replace(desired, rollout=replace(desired.rollout, windows=CLOSED))
     rotate = KvDocument("", 1, {1: KvVersion(timestamp(NOW - (9 if asked_first else 1)))})
-    origin = Origin(by="", written=timestamp(NOW - 5), read_versions=lambda _: rotate)
+    origin = RequestOrigin(by="", written=timestamp(NOW - 5), read_versions=lambda _: rotate)
     view = leased_world([generation_secret(1)]).swarm
     operator = VaultOperator(None, desired, view, origin, lambda: NOW)
-    request = operator.understand({"command": "approve", "secret": "db", "outside_windows": True})
+    request = operator.parse_request(
+        {"command": "approve", "secret": "db", "outside_windows": True}
+    )
     if asked_first:
         operator.carry_out(request)
         assert NEXT_GENERATION in operator.changes.put["vault-bridge.approved.db"]
     else:
-        with pytest.raises(WishRefused):
+        with pytest.raises(RequestRefused):
             operator.carry_out(request)
 
 

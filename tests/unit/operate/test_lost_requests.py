@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.model.stored.vault_requests import KEPT_FOR, Answer, RequestLog
+from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer, RequestLog
 from bridge.model.text.times import timestamp
 from bridge.report.status.requests import request_lines
 from bridge.report.vault_status.requests import RequestsStatus, requests_status
 from tests.support.builders import NOW, world_of
 
-LOST = Answer(version=2, created="", result="skipped", message="dropped", at=timestamp(NOW))
+LOST = RequestAnswer(version=2, created="", result="skipped", message="dropped", at=timestamp(NOW))
 
 
 def _status(*results: str, at: float = NOW) -> RequestsStatus:
     """Return the status after two lost requests and further ones with these results."""
-    log = RequestLog(path="p", after=timestamp(NOW - 1)).answered(LOST, "")
+    log = RequestLog(path="p", after=timestamp(NOW - 1)).with_answer(LOST, "")
     for number, result in enumerate(results, 3):
         answer = replace(LOST, version=number, created=timestamp(at), result=result, message="m")
-        log = RequestLog.read(log.answered(replace(answer, at=timestamp(at)), "").write())
+        log = RequestLog.read(log.with_answer(replace(answer, at=timestamp(at)), "").write())
     swarm = replace(world_of({}).swarm, vault_requests=log)
     status = requests_status(swarm, configured=True)
     assert status
@@ -41,5 +41,5 @@ def test_a_flood_of_refusals_neither_grows_the_label_nor_hides_lost_requests() -
 
 
 def test_lost_requests_are_forgotten_after_a_day() -> None:
-    assert "skipped" not in _status("done", at=NOW + KEPT_FOR).summary
-    assert LOST not in _status(*["done"] * 10, at=NOW + KEPT_FOR).answers
+    assert "skipped" not in _status("done", at=NOW + OLD_ANSWER_SECONDS).summary
+    assert LOST not in _status(*["done"] * 10, at=NOW + OLD_ANSWER_SECONDS).answers

@@ -12,26 +12,34 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.conditions import Condition, ServiceCondition
-from bridge.model.cycle.leadership import HOLDER, SEEN, Holder, lease_config_name, write_seen
+from bridge.model.cycle.leadership import (
+    HOLDER_LABEL,
+    VAULT_ERRORS_LABEL,
+    LeaderLeaseHolder,
+    lease_config_name,
+    write_vault_errors,
+)
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import EVERYTHING
+from bridge.model.vault.view import ALL_SECRETS
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import DELETION, FAILED, GOOD, SHAPE, UNUSED
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate import follow as follow_module
-from bridge.operate.follow import NotFollowed, follow
-from bridge.operate.requests import Operator, WishRefused
+from bridge.operate.follow import RequestTimedOut, wait_for_request
+from bridge.operate.requests import Operator, RequestRefused
 from bridge.servers.swarm import Swarm
-from tests.support.builders import BORN, desired_of, leased, secret_of
+from tests.support.builders import PATH_CREATED, desired_of, leased, secret_of
 from tests.support.fakes import Clock, FakeSwarm
 
-GOOD_ONE = {GOOD: BORN}
-ROLLED_BACK = {aside_label(): Quarantine(By.OPERATOR, BORN, "it leaks").write()}
+GOOD_ONE = {GOOD: PATH_CREATED}
+ROLLED_BACK = {
+    quarantine_label_name(): Quarantine(QuarantineCause.OPERATOR, PATH_CREATED, "it leaks").write()
+}
 
 
 class _Scene:
@@ -53,9 +61,14 @@ class _Scene:
         if has_state:
             fake.create_config(state_config_name("default"), b"", {})
         if led:
-            holder = Holder(id="1", host="m1", process="", configuration="", at=clock.text)
-            unreadable = {EVERYTHING: Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed")}
-            leads = {HOLDER: holder.write(), SEEN: write_seen(unreadable)}
+            holder = LeaderLeaseHolder(
+                id="1", host="m1", process="", configuration="", at=clock.text
+            )
+            unreadable = {ALL_SECRETS: Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed")}
+            leads = {
+                HOLDER_LABEL: holder.write(),
+                VAULT_ERRORS_LABEL: write_vault_errors(unreadable),
+            }
             fake.create_config(lease_config_name("default"), b"", leads)
         for version, more in enumerate(labels, 1):
             secret = secret_of(version, labels=more)
@@ -75,15 +88,19 @@ class _Scene:
         """Wait until the request is carried out."""
         notify = (messages if messages is not None else []).append
         swarm, desired = cast("Swarm", self.swarm), desired_of("api")
-        return follow(swarm, desired, "db", timeout, tell=notify, clock=self.clock)
+        return wait_for_request(swarm, desired, "db", timeout, tell=notify, clock=self.clock)
 
     def read(self) -> SwarmView:
         """Return the current view of the swarm."""
-        return look_at_swarm(cast("Swarm", self.swarm), "default", 0.0)
+        return read_swarm_view(cast("Swarm", self.swarm), "default", 0.0)
 
     def failed(self) -> dict[str, str]:
         """Return the label of a version that the service failed on."""
-        return {aside_label(self.api): Quarantine(By.FAILURE, BORN, "task: exit 3").write()}
+        return {
+            quarantine_label_name(self.api): Quarantine(
+                QuarantineCause.FAILURE, PATH_CREATED, "task: exit 3"
+            ).write()
+        }
 
 
 def _failed() -> dict[str, str]:
@@ -91,7 +108,9 @@ def _failed() -> dict[str, str]:
 
 
 def test_rollback_to_a_doubtful_version_warns() -> None:
-    scene = _Scene(GOOD_ONE | {UNUSED: BORN}, _failed(), {FAILED: BORN}, GOOD_ONE, GOOD_ONE)
+    scene = _Scene(
+        GOOD_ONE | {UNUSED: PATH_CREATED}, _failed(), {FAILED: PATH_CREATED}, GOOD_ONE, GOOD_ONE
+    )
     rollback = scene.operator.rollback
     assert "no longer used since" in rollback("db", 1, "")
     assert "set aside for api, and is used there again: task: exit 3" in rollback("db", 2, "")
@@ -104,7 +123,7 @@ def test_rollback_to_a_doubtful_version_warns() -> None:
 
 def test_hint_names_only_versions_that_exist() -> None:
     for labels, named in (((GOOD_ONE,), ""), ((_failed(), GOOD_ONE), "`--to 1` goes back to")):
-        with pytest.raises(WishRefused, match="no earlier version") as refused:
+        with pytest.raises(RequestRefused, match="no earlier version") as refused:
             _Scene(*labels).operator.rollback("db", None, "")
         assert ("--to" in refused.value.hint, named in refused.value.hint) == (bool(named), True)
 
@@ -115,7 +134,7 @@ def test_wrong_command_is_answered_with_the_right_one() -> None:
     assert "`vault-bridge retry db`" in failed.resume("db", "")
     assert failed.retry("db", "") == "What failed of db will be retried."
     rolled_back = _Scene(GOOD_ONE, ROLLED_BACK).operator
-    with pytest.raises(WishRefused, match="`vault-bridge resume db` undoes the rollback"):
+    with pytest.raises(RequestRefused, match="`vault-bridge resume db` undoes the rollback"):
         rolled_back.retry("db", "")
     assert rolled_back.resume("db", "") == "No longer set aside by an operator: db_v2."
     both = _Scene(GOOD_ONE, _failed(), ROLLED_BACK).operator
@@ -126,7 +145,7 @@ def test_wrong_command_is_answered_with_the_right_one() -> None:
 def test_reply_names_the_request_that_a_command_cancels() -> None:
     operator = _Scene(GOOD_ONE, {}).operator
     operator.rollback("db", None, "")
-    with pytest.raises(WishRefused, match="waits for approval"):
+    with pytest.raises(RequestRefused, match="waits for approval"):
         operator.approve("db", "", all_waves=True)
     assert "This cancels `rollback`" in operator.resume("db", "")
     operator.approve("db", "", all_waves=True)
@@ -139,7 +158,7 @@ def test_one_approval_is_enough_for_all() -> None:
     assert operator.approve("", "") == "Version 2 of db may be rolled."
     assert scene.read().approvals["db"].version == 2
     done = _Scene(GOOD_ONE)
-    with pytest.raises(WishRefused, match="no version of any secret waits"):
+    with pytest.raises(RequestRefused, match="no version of any secret waits"):
         Operator(cast("Swarm", done.swarm), limited, clock=done.clock).approve("", "")
 
 
@@ -157,7 +176,7 @@ def test_lifting_one_pause_mentions_that_all_are_still_paused() -> None:
     operator.pause("db", "")
     assert "All secrets are still paused" in operator.resume("db", "")
     with pytest.raises(
-        WishRefused, match=r"all secrets are paused .*: a freeze: `vault-bridge resu"
+        RequestRefused, match=r"all secrets are paused .*: a freeze: `vault-bridge resu"
     ):
         operator.resume("db", "")
     assert operator.resume("", "") == "The rolls of all secrets continue."
@@ -174,7 +193,7 @@ def test_a_rollback_goes_on_after_the_pause_that_held_it(paused: str, name: str)
     view = scene.read()
     assert (view.pauses, view.wishes) == ({}, {})
     assert scene.operator.resume(name, "") == "No longer set aside by an operator: db_v2."
-    assert scene.read().wishes["db"].do == Do.RESUME
+    assert scene.read().wishes["db"].do == RequestCommand.RESUME
 
 
 def test_lifting_a_pause_does_not_cancel_a_pending_rollback() -> None:
@@ -182,7 +201,7 @@ def test_lifting_a_pause_does_not_cancel_a_pending_rollback() -> None:
     scene.operator.pause("db", "")
     scene.operator.rollback("db", None, "")
     assert "The rollback of db goes on. Another" in scene.operator.resume("db", "")
-    assert scene.read().wishes["db"].do == Do.ROLLBACK
+    assert scene.read().wishes["db"].do == RequestCommand.ROLLBACK
     assert "This cancels `rollback` of db" in scene.operator.resume("", "")
 
 
@@ -220,7 +239,7 @@ def test_reply_says_that_no_bridge_is_running() -> None:
     ):
         assert "No bridge is running. Start one, for example with `vault-bridge deploy`" in reply
         assert "run `vault-bridge sync`." in reply
-    with pytest.raises(NotFollowed, match="no bridge is running, and db waits for") as refused:
+    with pytest.raises(RequestTimedOut, match="no bridge is running, and db waits for") as refused:
         scene.follow(1e9)
     assert refused.value.hint == sync
 
@@ -230,7 +249,7 @@ def test_wait_names_a_vault_outage_as_its_cause() -> None:
     for command, cause in (("resync", "`: Vault is sealed"), ("retry", "`")):
         scene, messages = _Scene(_failed()), list[str]()
         getattr(scene.operator, command)("db", "")
-        with pytest.raises(NotFollowed, match=f"the bridge to carry out `{command}{cause}"):
+        with pytest.raises(RequestTimedOut, match=f"the bridge to carry out `{command}{cause}"):
             scene.follow(0.0, messages)
         assert messages == [f"Waiting for the bridge to carry out `{command}{cause}."]
 
@@ -247,7 +266,7 @@ def test_a_command_waits_while_the_managers_elect_a_leader(monkeypatch: pytest.M
         return list_tasks()
 
     monkeypatch.setattr(scene.swarm, "tasks", tasks)
-    monkeypatch.setattr(follow_module, "LOOK", 0.0)
+    monkeypatch.setattr(follow_module, "SWARM_POLL_INTERVAL", 0.0)
     monkeypatch.setattr(
         follow_module, "decide", lambda *_: Plan(chains=(), holds=(), conditions=())
     )
@@ -282,7 +301,7 @@ def test_progress_is_printed_only_for_newly_awaited_services(
     reads = [("api",), ("api", "worker"), ("worker",), ("api", "worker"), ()]
     plans = iter([_rolling(*services) for services in reads])
     monkeypatch.setattr(follow_module, "decide", lambda *_: next(plans))
-    monkeypatch.setattr(follow_module, "LOOK", 0.0)
+    monkeypatch.setattr(follow_module, "SWARM_POLL_INTERVAL", 0.0)
     messages: list[str] = []
     _Scene(GOOD_ONE).follow(1.0, messages)
     assert messages == ["Waiting for services: api.", "Waiting for services: api, worker."]
@@ -347,7 +366,7 @@ def test_a_deleted_version_is_a_rollback_target_only_by_name() -> None:
     deleted = GOOD_ONE | {DELETION: "deleted"}
     assert "to version 1 of db" in _Scene(GOOD_ONE, deleted, {}).operator.rollback("db", None, "")
     operator = _Scene(deleted, {}).operator
-    with pytest.raises(WishRefused) as refusal:
+    with pytest.raises(RequestRefused) as refusal:
         operator.rollback("db", None, "")
     assert "--to db_v1`" in refusal.value.hint
     assert "is deleted in Vault" in operator.rollback("db", "db_v1", "")
@@ -356,7 +375,7 @@ def test_a_deleted_version_is_a_rollback_target_only_by_name() -> None:
 def test_the_refusal_of_a_deleted_version_names_an_earlier_one() -> None:
     retired = GOOD_ONE | {UNUSED: GOOD_ONE[GOOD]}
     operator = _Scene(retired, GOOD_ONE | {DELETION: "deleted"}, {}).operator
-    with pytest.raises(WishRefused) as refusal:
+    with pytest.raises(RequestRefused) as refusal:
         operator.rollback("db", None, "")
     assert "`vault-bridge rollback db --to 1`" in refusal.value.hint
     assert "db_v2" not in refusal.value.hint

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.model.stored.vault_reads import READ, VaultRead
-from bridge.operate.fresh_read import answer_commands
+from bridge.operate.fresh_read import serve_pending_reads
 from bridge.servers.label_writes import write_state
 from tests.support.quick_service import QuickService
 
@@ -18,8 +18,8 @@ def test_the_leader_answers_only_a_read_that_is_still_wanted(is_withdrawn):
     def slow_read(path):
         if is_withdrawn:
             write_state(scene.swarm, "default", {}, {f"{READ}1": None})
-        return world.vault.at(path)
+        return world.vault.result_for(path)
 
-    answer_commands(scene.swarm, scene.desired, world, slow_read, scene.clock)
+    serve_pending_reads(scene.swarm, scene.desired, world, slow_read, scene.clock)
     answered = [read.answer is not None for read in scene.look().reads.values()]
     assert answered == ([] if is_withdrawn else [True])

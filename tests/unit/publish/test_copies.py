@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from math import inf
 
-from bridge.publish.vault_status.copies import Copies, Copy
+from bridge.publish.vault_status.copies import CachedDocument, DocumentCache
 
 
 def written(clock, until=inf, **documents):
-    copies = Copies(clock)
-    copies.want(documents)
+    copies = DocumentCache(clock)
+    copies.set_wanted(documents)
     for key, document in documents.items():
-        copies.put(key, Copy(1, document, until))
+        copies.put(key, CachedDocument(1, document, until))
     assert not copies.outdated()
     return copies
 
@@ -19,7 +19,7 @@ def written(clock, until=inf, **documents):
 def test_a_document_that_vault_deletes_by_itself_becomes_outdated_without_any_change():
     times = [0.0]
     copies = written(lambda: times[-1], until=10.0, a="one", b="one")
-    copies.put("b", Copy(2, "one", 20.0))
+    copies.put("b", CachedDocument(2, "one", 20.0))
     times.append(10.0)
     assert list(copies.outdated()) == ["a"]
     times.append(20.0)
@@ -28,18 +28,18 @@ def test_a_document_that_vault_deletes_by_itself_becomes_outdated_without_any_ch
 
 def test_a_change_goes_before_the_backlog_and_is_dropped_when_it_is_undone():
     copies = written(lambda: 0.0, a="one", b="one")
-    copies.want({"a": "two", "b": "one", "new": "one"})
-    copies.want({"a": "two", "b": "two", "new": "one"})
+    copies.set_wanted({"a": "two", "b": "one", "new": "one"})
+    copies.set_wanted({"a": "two", "b": "two", "new": "one"})
     assert list(copies.outdated()) == ["b", "a", "new"]
-    copies.want({"a": "one", "b": None})
+    copies.set_wanted({"a": "one", "b": None})
     assert list(copies.outdated()) == ["b"]
 
 
 def test_a_document_is_unwanted_until_it_is_deleted_or_wanted_again():
     copies = written(lambda: 0.0, a="one", b="one")
-    copies.want({})
+    copies.set_wanted({})
     assert copies.unwanted() == {"a", "b"}
     copies.drop("a")
-    copies.want({"b": "one"})
+    copies.set_wanted({"b": "one"})
     assert not copies.unwanted()
     assert not copies.outdated()

@@ -15,7 +15,12 @@ from bridge.config import Configuration, load
 from bridge.errors import NotDelivered
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.cycle.plan import CycleReport
-from bridge.publish.notifications import LONGEST, WAITING, Courier, Notifications
+from bridge.publish.notifications import (
+    MAX_QUEUED_MESSAGES,
+    MAX_RETRY_SECONDS,
+    DeliveryQueue,
+    NotificationSink,
+)
 from bridge.runtime.counters import Counters, Delivery
 from tests.unit.report.notifications.routing_scenes import FINE, NOWHERE, failed
 
@@ -53,14 +58,14 @@ class _Couriers:
     def __init__(self) -> None:
         self.log, self.counts, self.service = _Log(), Counters(Delivery), _Service()
         pauses = tenacity.wait_none()
-        self.courier = Courier(RECEIVER, self.counts, self.log, self.service, pauses)
+        self.courier = DeliveryQueue(RECEIVER, self.counts, self.log, self.service, pauses)
 
     def post(self, title: str) -> None:
-        self.courier.post(Message(Topic.HELD, title, "body"))
+        self.courier.enqueue(Message(Topic.HELD, title, "body"))
 
     def finish(self) -> None:
         self.service.outcomes.put(None)
-        self.courier.leave()
+        self.courier.request_stop()
         self.courier.wait(60)
 
 
@@ -105,11 +110,11 @@ def test_unexpected_error_drops_one_message_and_is_not_quoted(couriers: _Courier
 def test_queue_is_bounded(couriers: _Couriers) -> None:
     couriers.post("first")
     couriers.service.begun.get()
-    for number in range(WAITING + 3):
+    for number in range(MAX_QUEUED_MESSAGES + 3):
         couriers.post(f"{number}")
     assert couriers.counts.counts()[Delivery.DROPPED] == 3
     assert [event for event, _ in couriers.log.lines] == ["notifications_dropped"]
-    for _ in range(WAITING + 1):
+    for _ in range(MAX_QUEUED_MESSAGES + 1):
         couriers.service.outcomes.put(None)
 
 
@@ -117,7 +122,7 @@ def test_shutdown_does_not_wait_for_a_hanging_delivery() -> None:
     couriers = _Couriers()
     couriers.post("one")
     couriers.service.begun.get()
-    couriers.courier.leave()
+    couriers.courier.request_stop()
     couriers.courier.wait(0.0)
     couriers.service.outcomes.put(NotDelivered("it is given up then"))
     couriers.courier.wait(60)
@@ -149,7 +154,7 @@ def test_receivers_are_independent_and_a_reload_repeats_nothing(
     def report(at: float, **fields: Any) -> CycleReport:
         return CycleReport(at=at, took=0.1, world=NOWHERE, **fields)
 
-    sink = Notifications(_Log(), Counters(Delivery), deliver)
+    sink = NotificationSink(_Log(), Counters(Delivery), deliver)
     sink.configure(_configuration(tmp_path, "hangs", "one"))
     sink.publish(report(1.0, plan=FINE))
     sink.publish(report(2.0, plan=failed("db")))
@@ -172,7 +177,7 @@ def test_receivers_are_independent_and_a_reload_repeats_nothing(
 
 def test_without_notify_there_is_no_thread(tmp_path: Path) -> None:
     before = threading.active_count()
-    sink = Notifications(_Log(), Counters(Delivery))
+    sink = NotificationSink(_Log(), Counters(Delivery))
     sink.configure(_configuration(tmp_path))
     sink.publish(CycleReport(at=1.0, took=0.1, world=NOWHERE, plan=FINE))
     assert threading.active_count() == before
@@ -184,15 +189,15 @@ def test_message_queued_for_an_hour_is_tried_once() -> None:
     now = [0.0]
     counts, service = Counters(Delivery), _Service()
     pauses = tenacity.wait_none()
-    courier = Courier(RECEIVER, counts, _Log(), service, pauses, clock=lambda: now[0])
+    courier = DeliveryQueue(RECEIVER, counts, _Log(), service, pauses, clock=lambda: now[0])
     for title in ("first", "second"):
-        courier.post(Message(Topic.HELD, title, "body"))
+        courier.enqueue(Message(Topic.HELD, title, "body"))
     service.begun.get(timeout=60)
-    now[0] = LONGEST
-    courier.post(Message(Topic.HELD, "third", "body"))
+    now[0] = MAX_RETRY_SECONDS
+    courier.enqueue(Message(Topic.HELD, "third", "body"))
     for outcome in (NotDelivered("no"), NotDelivered("no"), NotDelivered("no"), None):
         service.outcomes.put(outcome)
-    courier.leave()
+    courier.request_stop()
     courier.wait(60)
     assert service.tried == ["first", "second", "third", "third"]
     totals = counts.counts()

@@ -9,11 +9,11 @@ from apprise.plugins import pagerduty
 
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.reasons import Reason
-from bridge.publish.notifications import Courier
-from bridge.report.notifications.messages import happened
+from bridge.publish.notifications import DeliveryQueue
+from bridge.report.notifications.messages import event_message
 from bridge.runtime import logs
 from bridge.runtime.counters import Counters, Delivery
-from bridge.servers.receiver import doubts, send
+from bridge.servers.receiver import send, url_warnings
 from tests.support.inbox import WebInbox
 from tests.unit.report.notifications.routing_scenes import FINE, Watched, failed, held
 
@@ -58,7 +58,7 @@ def test_a_new_leader_resolves_nothing_while_an_older_problem_lasts(pager, inbox
 
 
 def test_a_good_rotation_opens_no_incident(pager, inbox):
-    rotated = happened(Topic.ROTATED, "", {"a": "v1 was replaced by v2"}, 0, "default")
+    rotated = event_message(Topic.ROTATED, "", {"a": "v1 was replaced by v2"}, 0, "default")
     assert actions(pager, inbox, [rotated]) == []
 
 
@@ -71,17 +71,19 @@ def test_a_long_message_fits_at_once_and_keeps_its_remedy(pager, inbox):
 
 
 def test_a_url_that_cannot_resolve_is_reported(pager, tmp_path):
-    assert doubts(pager) == ()
+    assert url_warnings(pager) == ()
     (tmp_path / "url").write_text("pagerduty://0123@u+0123")
-    assert "action=map" in doubts(pager)[0]
+    assert "action=map" in url_warnings(pager)[0]
 
 
 def test_a_rejected_message_does_not_block_the_queue(inbox, tmp_path):
     inbox.accepts = lambda body: len(body) < 1000 and b"never" not in body
     (tmp_path / "url").write_text(f"json://{inbox.address}/")
-    courier = Courier(Receiver(url_file=str(tmp_path / "url")), Counters(Delivery), logs.logger())
+    courier = DeliveryQueue(
+        Receiver(url_file=str(tmp_path / "url")), Counters(Delivery), logs.logger()
+    )
     for title in ("never", "long"):
-        courier.post(Message(Topic.FAILED, title, "x" * 2000))
-    courier.leave()
+        courier.enqueue(Message(Topic.FAILED, title, "x" * 2000))
+    courier.request_stop()
     courier.wait(30)
     assert inbox.titles == ["long"]

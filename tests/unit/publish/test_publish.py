@@ -9,7 +9,7 @@ import pytest
 
 from bridge.config import Configuration, load
 from bridge.model.cycle.plan import CycleReport
-from bridge.publish import Publishing
+from bridge.publish import SinkDispatcher
 
 CANARY = "canary-of-an-outlet"
 REPORT = CycleReport(at=1.0, took=0.1)
@@ -57,7 +57,7 @@ def configuration(tmp_path: Path) -> Configuration:
 
 def test_failing_sink_does_not_affect_the_others(configuration: Configuration) -> None:
     log, broken, working = _Log(), _Sink("broken", fails=True), _Sink("whole")
-    publishing = Publishing((broken, working), log)
+    publishing = SinkDispatcher((broken, working), log)
     publishing.configure(configuration)
     publishing.publish(REPORT)
     publishing.close()
@@ -66,7 +66,7 @@ def test_failing_sink_does_not_affect_the_others(configuration: Configuration) -
 
 def test_failure_is_logged_once_until_the_sink_works_again() -> None:
     log, sink = _Log(), _Sink("page", fails=True)
-    publishing = Publishing((sink,), log)
+    publishing = SinkDispatcher((sink,), log)
     publishing.publish(REPORT)
     publishing.publish(REPORT)
     assert [(event, fields["outlet"]) for event, fields in log.lines] == [("outlet_failed", "page")]

@@ -21,12 +21,12 @@ from bridge.model.configuration.settings import HttpSettings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.findings import Level
 from bridge.publish import routes, web, web_server
-from bridge.publish.web import is_our_name
-from bridge.publish.web_server import PLACES
-from bridge.report.http.answers import Answer, Known
+from bridge.publish.web import is_allowed_host
+from bridge.publish.web_server import MAX_OPEN_CONNECTIONS
+from bridge.report.http.answers import BridgeState, HttpResponse
 from tests.support.certificates import Authority
 from tests.support.processes import eventually, free_port
-from tests.support.shown import TOKEN, Shown
+from tests.support.shown import TOKEN, ListeningHttpSink
 
 LARGE = b"x" * (8 << 20)
 """More than the buffers of both sides hold."""
@@ -57,7 +57,7 @@ HALF_REQUEST = b"GET /livez HTTP/1.1\r\nHost:"
 def test_host_name_that_a_foreign_site_could_own_is_rejected(
     host: str, listens_on: str, *, ours: bool
 ) -> None:
-    assert is_our_name(host, listens_on) == ours
+    assert is_allowed_host(host, listens_on) == ours
 
 
 def _received(client: socket.socket) -> bytes:
@@ -92,27 +92,29 @@ def tls(tmp_path: Path) -> _Tls:
 
 
 @pytest.fixture
-def shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shown]:
-    def large(_: Known) -> Answer:
-        return Answer(200, "text/plain", LARGE)
+def shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ListeningHttpSink]:
+    def large(_: BridgeState) -> HttpResponse:
+        return HttpResponse(200, "text/plain", LARGE)
 
-    def broken(_: Known) -> Answer:
+    def broken(_: BridgeState) -> HttpResponse:
         raise ValueError(TOKEN)
 
-    def query(bridge_state: Known) -> Answer:
-        return Answer.of_text(bridge_state.query)
+    def query(bridge_state: BridgeState) -> HttpResponse:
+        return HttpResponse.of_text(bridge_state.query)
 
-    real_pages = routes.pages
+    real_pages = routes.route_handlers
     test_pages = {"/large": large, "/broken": broken, "/query": query}
-    monkeypatch.setattr(routes, "pages", lambda metrics: {**real_pages(metrics), **test_pages})
-    monkeypatch.setattr(web, "RETRY", 0.05)
-    server = Shown(tmp_path)
+    monkeypatch.setattr(
+        routes, "route_handlers", lambda metrics: {**real_pages(metrics), **test_pages}
+    )
+    monkeypatch.setattr(web, "LISTEN_RETRY_SECONDS", 0.05)
+    server = ListeningHttpSink(tmp_path)
     yield server
-    server.outlet.close()
+    server.sink.close()
     assert TOKEN not in str(server.log.lines)
 
 
-def test_only_get_and_head_on_known_paths_are_answered(shown: Shown) -> None:
+def test_only_get_and_head_on_known_paths_are_answered(shown: ListeningHttpSink) -> None:
     shown.configure()
     status, headers, body = shown.get("/livez")
     assert (status, body) == (200, b"starts: the first cycle has not ended yet\n")
@@ -132,31 +134,33 @@ def test_only_get_and_head_on_known_paths_are_answered(shown: Shown) -> None:
     assert len(shown.log.of("http_page_failed")) == 1
 
 
-def test_readyz_follows_cycles_and_configuration(shown: Shown) -> None:
+def test_readyz_follows_cycles_and_configuration(shown: ListeningHttpSink) -> None:
     shown.configure()
     status, _, body = shown.get("/readyz")
     assert status == 503
     assert json.loads(body)["reasons"] == ["no cycle has ended yet"]
     stands_by = CycleReport(at=time.time(), took=0.1, leader="other-host")
-    shown.outlet.publish(stands_by)
+    shown.sink.publish(stands_by)
     status, _, body = shown.get("/readyz")
     assert (status, json.loads(body)["role"]) == (200, "stands by")
     status, _, body = shown.get("/status.json")
     assert status == 503
     assert "other-host" in json.loads(body)["message"]
-    shown.pulse.refused = ("bridge.yaml:3: secrets: it is not taken",)
+    shown.heartbeat.config_errors = ("bridge.yaml:3: secrets: it is not taken",)
     status, _, body = shown.get("/readyz")
     assert status == 503
     assert "it is not taken" in json.loads(body)["reasons"][0]
-    shown.pulse.refused = ()
-    shown.outlet.publish(replace(stands_by, trouble="no usable answer from the engine"))
+    shown.heartbeat.config_errors = ()
+    shown.sink.publish(replace(stands_by, trouble="no usable answer from the engine"))
     assert json.loads(shown.get("/readyz")[2])["reasons"] == ["no usable answer from the engine"]
 
 
-def test_status_page_is_served_compressed_with_its_security_policy(shown: Shown) -> None:
+def test_status_page_is_served_compressed_with_its_security_policy(
+    shown: ListeningHttpSink,
+) -> None:
     shown.configure()
-    shown.outlet.publish(CycleReport(at=time.time(), took=0.1, leader="other-host"))
-    shown.pulse.ended(1.0, "other-host", None)
+    shown.sink.publish(CycleReport(at=time.time(), took=0.1, leader="other-host"))
+    shown.heartbeat.record_cycle(1.0, "other-host", None)
     status, headers, plain = shown.get("/?q=a&state=needs")
     assert status == 200
     assert b"the one on other-host leads" in plain
@@ -172,11 +176,11 @@ def test_status_page_is_served_compressed_with_its_security_policy(shown: Shown)
     assert "content-encoding" not in shown.get("/query?q", **accept_gzip)[1]
 
 
-def test_slow_clients_keep_nobody_out(shown: Shown) -> None:
+def test_slow_clients_keep_nobody_out(shown: ListeningHttpSink) -> None:
     """More clients than slots: some send nothing, some half a request, and some read nothing."""
     shown.configure()
     with ExitStack() as clients:
-        for _ in range(PLACES // 2):
+        for _ in range(MAX_OPEN_CONNECTIONS // 2):
             for request in (
                 b"",
                 b"GET /livez HTTP/1.1\r\nHost:",
@@ -185,30 +189,36 @@ def test_slow_clients_keep_nobody_out(shown: Shown) -> None:
                 clients.enter_context(shown.client(request))
             assert shown.get("/livez")[0] == 200
         assert len(shown.get("/large")[2]) == len(LARGE)
-        eventually(lambda: 0 < shown.open_connections() <= PLACES)  # some are just being closed
+        # some are just being closed
+        eventually(lambda: 0 < shown.open_connections() <= MAX_OPEN_CONNECTIONS)
 
 
-def test_slow_clients_of_tls_keep_nobody_out(shown: Shown, tls: _Tls) -> None:
+def test_slow_clients_of_tls_keep_nobody_out(shown: ListeningHttpSink, tls: _Tls) -> None:
     trusting = tls.renew("first")
     shown.configure(**tls.keys)
     with ExitStack() as clients:
-        for _ in range(PLACES):
+        for _ in range(MAX_OPEN_CONNECTIONS):
             clients.enter_context(shown.client(b""))
             clients.enter_context(shown.client(b"\x16\x03\x01"))
         clients.enter_context(shown.client(b"GET / HTTP/1.1\r\n\r\n"))
         assert shown.get("/livez", tls=trusting)[0] == 200
-        eventually(lambda: 0 < shown.open_connections() <= PLACES)  # some are just being closed
+        # some are just being closed
+        eventually(lambda: 0 < shown.open_connections() <= MAX_OPEN_CONNECTIONS)
 
 
-def test_no_connection_is_open_for_ever(shown: Shown, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(web_server, "PATIENCE", 0.1)
+def test_no_connection_is_open_for_ever(
+    shown: ListeningHttpSink, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(web_server, "CONNECTION_TIMEOUT", 0.1)
     shown.configure()
     with shown.client() as idle, shown.client(LARGE_REQUEST) as deaf:
         assert idle.recv(1) == b""
         assert len(_received(deaf)) < len(LARGE)
 
 
-def test_a_renewed_certificate_is_used_and_a_bad_one_never(shown: Shown, tls: _Tls) -> None:
+def test_a_renewed_certificate_is_used_and_a_bad_one_never(
+    shown: ListeningHttpSink, tls: _Tls
+) -> None:
     first = tls.renew("first")
     shown.configure(**tls.keys)
     assert shown.get("/livez", tls=first)[0] == 200
@@ -223,14 +233,14 @@ def test_a_renewed_certificate_is_used_and_a_bad_one_never(shown: Shown, tls: _T
         shown.get("/livez", tls=first)
 
 
-def test_dns_rebinding_is_refused(shown: Shown) -> None:
+def test_dns_rebinding_is_refused(shown: ListeningHttpSink) -> None:
     shown.configure()
     status, _, body = shown.get("/livez", Host="evil.example")
     assert (status, b"http.token_file" in body) == (421, True)
     assert shown.get("/livez", Host="localhost")[0] == 200
 
 
-def test_nothing_is_shown_without_the_token(shown: Shown) -> None:
+def test_nothing_is_shown_without_the_token(shown: ListeningHttpSink) -> None:
     file = shown.folder / "token"
     file.write_text(f"{TOKEN}\n")
     shown.configure(token_file=str(file))
@@ -275,9 +285,9 @@ def _port_in_use(port: int) -> Iterator[None]:
         yield
 
 
-def test_server_retries_until_the_port_is_free(shown: Shown) -> None:
+def test_server_retries_until_the_port_is_free(shown: ListeningHttpSink) -> None:
     with _port_in_use(shown.port):
-        shown.outlet.configure(shown.configuration(listen=f":{shown.port}"))
+        shown.sink.configure(shown.configuration(listen=f":{shown.port}"))
         eventually(lambda: bool(shown.log.of("http_failed")))
     shown.wait()
     assert shown.get("/livez")[0] == 200
@@ -285,39 +295,39 @@ def test_server_retries_until_the_port_is_free(shown: Shown) -> None:
     assert "Address already in use" in line["message"]
 
 
-def test_server_retries_until_the_token_file_exists(shown: Shown) -> None:
+def test_server_retries_until_the_token_file_exists(shown: ListeningHttpSink) -> None:
     file = shown.folder / "not-yet"
-    shown.outlet.configure(shown.configuration(listen=f":{shown.port}", token_file=str(file)))
+    shown.sink.configure(shown.configuration(listen=f":{shown.port}", token_file=str(file)))
     eventually(lambda: bool(shown.log.of("http_failed")))
     file.write_text(TOKEN)
     shown.wait()
     assert shown.get("/livez", Authorization=f"Bearer {TOKEN}")[0] == 200
 
 
-def test_server_restarts_only_when_its_settings_change(shown: Shown) -> None:
+def test_server_restarts_only_when_its_settings_change(shown: ListeningHttpSink) -> None:
     shown.configure()
     former = shown.port
     shown.configure()
     assert len(shown.log.of("http_listening")) == 1  # the same server keeps running
     shown.port = free_port()
-    shown.outlet.configure(shown.configuration(listen=f":{shown.port}"))
+    shown.sink.configure(shown.configuration(listen=f":{shown.port}"))
     shown.wait(2)
     assert shown.get("/livez")[0] == 200
     with _port_in_use(former):
         pass
     configuration = shown.configuration(listen=":1")
     settings = replace(configuration.settings, http=None)
-    shown.outlet.configure(replace(configuration, settings=settings))
+    shown.sink.configure(replace(configuration, settings=settings))
     with _port_in_use(shown.port):
         pass
 
 
-def test_server_listens_on_ipv6_and_wildcard_addresses(shown: Shown) -> None:
-    shown.outlet.configure(shown.configuration(listen=f"[::1]:{shown.port}"))
+def test_server_listens_on_ipv6_and_wildcard_addresses(shown: ListeningHttpSink) -> None:
+    shown.sink.configure(shown.configuration(listen=f"[::1]:{shown.port}"))
     shown.wait()
     (line,) = shown.log.of("http_listening")
     assert line["address"] == f"http://[::1]:{shown.port}"
     for times, everywhere in enumerate(("0.0.0.0", "[::]"), 2):
-        shown.outlet.configure(shown.configuration(listen=f"{everywhere}:{shown.port}"))
+        shown.sink.configure(shown.configuration(listen=f"{everywhere}:{shown.port}"))
         shown.wait(times)
         assert shown.get("/livez")[0] == 200

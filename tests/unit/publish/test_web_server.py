@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from unittest.mock import Mock
 
 from bridge.publish.web_server import WebServer
-from bridge.report.http.answers import Answer
+from bridge.report.http.answers import HttpResponse
 
 
 def test_a_connection_that_arrives_with_the_stop_is_closed(recwarn):
@@ -17,7 +17,7 @@ def test_a_connection_that_arrives_with_the_stop_is_closed(recwarn):
         def respond(*_):
             server.stop()
             clients.enter_context(socket.create_connection(address))
-            return Answer.of_text("the last answer", 200)
+            return HttpResponse.of_text("the last answer", 200)
 
         server = WebServer(respond, None, Mock())
         first = clients.enter_context(socket.create_connection(address))

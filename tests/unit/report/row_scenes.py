@@ -7,10 +7,10 @@ from dataclasses import replace
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import State
 from bridge.model.stored.requests import Pause
-from bridge.report.vault_status.verdict import Instance
+from bridge.report.vault_status.verdict import InstanceDocuments
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
 )
 from tests.unit.report.wait_scenes import BEAT
 
@@ -22,9 +22,9 @@ def held(reason):
 
 
 def paused(world, name="db"):
-    return replace(world, swarm=replace(world.swarm, pauses={name: Pause(BORN)}))
+    return replace(world, swarm=replace(world.swarm, pauses={name: Pause(PATH_CREATED)}))
 
 
 def instance_of(**fields):
     empty = {"heartbeat": BEAT, "age": 0.0, "index": None, "secrets": {}}
-    return Instance(folder="f", answered=True, now=NOW, **empty | fields)
+    return InstanceDocuments(folder="f", answered=True, now=NOW, **empty | fields)

@@ -10,15 +10,22 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from bridge.cli.wait.follow import conclusion
+from bridge.cli.wait.follow import closing_lines
 from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
 from bridge.report.vault_status import inventory, inventory_output, pages
-from bridge.report.vault_status.advice import Requests, to_do
-from bridge.report.vault_status.documents import Index, Page, Row, Version, packed, parse
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, Result, judge
+from bridge.report.vault_status.advice import RequestPath, to_do
+from bridge.report.vault_status.documents import (
+    Index,
+    RowPage,
+    SecretRow,
+    Version,
+    pack_as_string,
+    parse,
+)
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -35,7 +42,7 @@ from tests.support.builders import (
 from tests.unit.report.row_scenes import held, instance_of, paused
 from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, FAILED, RETIRED, status_of, swarm
 
-REQUESTS = Requests(RequestSettings(), "paris")
+REQUESTS = RequestPath(RequestSettings(), "paris")
 PUT = "vault kv put secret/bridge-requests/paris"
 
 
@@ -72,7 +79,9 @@ def test_a_step_that_needs_the_swarm_says_whose_it_is(reason):
 @pytest.mark.parametrize(("name", "fields"), [("db", " secret=db"), ("", "")])
 def test_a_pause_behind_a_failure_gets_its_step_too(name, fields):
     world = paused(swarm(BAKED, FAILED, on=1), name)
-    projection = project(DESIRED, world, plan_of(DESIRED, world), requests=RequestSettings())
+    projection = build_status_documents(
+        DESIRED, world, plan_of(DESIRED, world), requests=RequestSettings()
+    )
     first, *_, last = commands(projection.documents["secrets/db"].to_do)
     assert first.endswith("@fields.json")
     assert last.endswith(f"/default command=resume{fields}")
@@ -103,11 +112,11 @@ def test_waiting_for_a_request_never_shows_the_number_of_the_request(has_seen):
     path, request = str(KvPath("", "secret", "rotate")), Version(47, "2999-01-01T00:00:00Z")
     status = status_of(world, desired_of(secrets=[leased("api")]))
     status = replace(status, rotate_on=path, seen=request if has_seen else Version(46, created(1)))
-    goal = Goal(path, request, request, is_request=True)
+    goal = WaitGoal(path, request, request, is_request=True)
     instance = instance_of(index=Index({path: ("db",)}, (), {}), secrets={"db": status})
-    verdict = judge(goal, instance)["db"]
-    assert verdict.result == (Result.ROLLING if has_seen else Result.UNCONFIRMED)
-    outcome, cause, step = conclusion(goal, {("paris", "db"): verdict})
+    verdict = wait_verdicts(goal, instance)["db"]
+    assert verdict.result == (WaitResult.ROLLING if has_seen else WaitResult.UNCONFIRMED)
+    outcome, cause, step = closing_lines(goal, {("paris", "db"): verdict})
     assert not re.search(r"v\d", outcome + cause + step)
 
 
@@ -124,19 +133,23 @@ def test_waiting_for_a_request_never_shows_the_number_of_the_request(has_seen):
 )
 def test_state_and_exit_code_of_a_row(world, state, code):
     row = pages.row_of("db", status_of(world))
-    assert (row.state, inventory.code_of(row)) == (state, code)
+    assert (row.state, inventory.row_exit_code(row)) == (state, code)
 
 
 def test_a_rotation_that_is_held_is_not_synced_in_a_row():
     status = replace(status_of(swarm(RETIRED, BAKED)), rollout="held")
-    assert inventory.code_of(pages.row_of("db", status)) == 3
+    assert inventory.row_exit_code(pages.row_of("db", status)) == 3
 
 
 def test_a_secret_of_a_dead_bridge_becomes_overdue_by_vaults_clock():
     dates = {"late": "2001-01-01T00:00:00Z", "early": "2999-01-01T00:00:00Z"}
-    rows = (Row(secret=n, state="Synced", overdue=False, overdue_at=at) for n, at in dates.items())
+    rows = (
+        SecretRow(secret=n, state="Synced", overdue=False, overdue_at=at) for n, at in dates.items()
+    )
     instance = instance_of(heartbeat=replace(BEAT, pages=1), age=76.0)
-    listing = inventory.only_overdue(inventory.from_pages("x", instance, [Page(1, tuple(rows))]))
+    listing = inventory.only_overdue(
+        inventory.listing_from_pages("x", instance, [RowPage(1, tuple(rows))])
+    )
     assert [(row.secret, row.state, row.overdue) for row in listing.rows] == [
         ("late", "Absent", True)
     ]
@@ -144,23 +157,23 @@ def test_a_secret_of_a_dead_bridge_becomes_overdue_by_vaults_clock():
 
 @pytest.mark.parametrize("message", ["", "<" * 1000, "\N{SNOWMAN}" * 1000, '"' * 1000])
 def test_no_page_exceeds_the_smallest_storage_entry(message):
-    rows = [Row(secret=f"secret{n}", state="Held", message=message) for n in range(1000)]
+    rows = [SecretRow(secret=f"secret{n}", state="Held", message=message) for n in range(1000)]
     shares = [[vars(row) for row in page.rows] for page in pages.paginate(rows).values()]
     assert sum(map(len, shares)) == 1000
     for share in shares:
-        text = packed({"pages": len(shares), "rows": share})["packed"]
+        text = pack_as_string({"pages": len(shares), "rows": share})["packed"]
         stored = len(text) + text.count('"') + text.count("\\") + 5 * text.count("<")
         assert stored < 500 * 1024
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "[" * 100_000, '{"pages": 1}'], ids=len)
 def test_a_damaged_page_is_not_understood(text):
-    assert parse(Page, {"packed": text}) is None
+    assert parse(RowPage, {"packed": text}) is None
 
 
 def test_the_text_of_a_row_stays_text():
-    row = Row(secret="=1+1", state="Held", summary="@x\n\x1b[2J[red]", to_do="-\x1b[2J,")
-    listings = [inventory.Listing(name="+a", state="Running", rows=(row,))]
+    row = SecretRow(secret="=1+1", state="Held", summary="@x\n\x1b[2J[red]", to_do="-\x1b[2J,")
+    listings = [inventory.InstanceListing(name="+a", state="Running", rows=(row,))]
     (record,) = csv.DictReader(io.StringIO(inventory_output.csv_of(listings)))
     assert {record[key][0] for key in ("instance", "secret", "summary", "to_do")} == {"'"}
     inventory_output.print_listings(listings, TextConsole(file=(out := io.StringIO())), NOW)
@@ -170,7 +183,7 @@ def test_the_text_of_a_row_stays_text():
 
 def test_list_keeps_a_long_next_step_at_120_columns():
     step = "take the service out of the configuration of this secret, or deploy it to the swarm"
-    row = Row(
+    row = SecretRow(
         secret="billing_invoice_signing_key",
         source="secret/billing/invoice-signing-key",
         vault_version=12,
@@ -179,7 +192,7 @@ def test_list_keeps_a_long_next_step_at_120_columns():
         overdue=True,
         next_step=step,
     )
-    listings = [inventory.Listing(name="production", state="Running", rows=(row,))]
+    listings = [inventory.InstanceListing(name="production", state="Running", rows=(row,))]
     out = io.StringIO()
     console = Console(file=out, width=120, force_terminal=True, color_system=None)
     inventory_output.print_listings(listings, console, NOW)
@@ -192,7 +205,7 @@ def test_list_keeps_a_long_next_step_at_120_columns():
 def test_a_successful_wait_has_no_advice_about_a_later_version():
     status = status_of(swarm(BAKED, FAILED, on=1))
     assert status.to_do
-    goal = Goal(status.source, Version(1, created(1)), Version(2, created(2)))
+    goal = WaitGoal(status.source, Version(1, created(1)), Version(2, created(2)))
     index = Index({status.source: ("db",)}, (), {})
-    verdict = judge(goal, instance_of(index=index, secrets={"db": status}))["db"]
-    assert (verdict.result, verdict.to_do) == (Result.DONE, "")
+    verdict = wait_verdicts(goal, instance_of(index=index, secrets={"db": status}))["db"]
+    assert (verdict.result, verdict.to_do) == (WaitResult.DONE, "")

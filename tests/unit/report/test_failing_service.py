@@ -12,7 +12,7 @@ from bridge.report.http.probes import readyz
 from bridge.report.page.render import status_page
 from bridge.report.status.exits import exit_code
 from bridge.report.status.table import print_status, status_json
-from bridge.report.vault_status.inventory import code_of
+from bridge.report.vault_status.inventory import row_exit_code
 from tests.model.harness.status import Status
 from tests.support.quick_service import QuickService
 
@@ -63,7 +63,7 @@ def test_readiness(scene):
 
 def test_list(scene):
     row = Status(scene.desired, scene.former, scene.plan).rows["db"]
-    assert code_of(row) == (Exit.HELD if scene.is_down else Exit.DONE)
+    assert row_exit_code(row) == (Exit.HELD if scene.is_down else Exit.DONE)
     assert ("api is failing" in row.summary) == scene.is_down
 
 

@@ -11,9 +11,9 @@ from rich.console import Console
 
 from bridge.config.yaml_file import read
 from bridge.errors import Exit
-from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.vault.policy_rule import Rule
-from bridge.report.findings import in_sum, print_findings
+from bridge.report.findings import findings_summary, print_findings
 
 HCL = 'path "secret/metadata/' + "deep/" * 20 + 'db" { capabilities = ["read"] }'
 FINDINGS = [
@@ -21,7 +21,9 @@ FINDINGS = [
         Level.ERROR,
         "secrets.db",
         "PermissionDenied: the bridge's token may not read secret/deep/db"
-        + to_grant(Rule("secret/metadata/" + "deep/" * 20 + "db", ("read",), "see versions")),
+        + missing_rules_suffix(
+            Rule("secret/metadata/" + "deep/" * 20 + "db", ("read",), "see versions")
+        ),
         Exit.HELD,
         ("bridge.yaml", 12),
     ),
@@ -51,7 +53,7 @@ def test_errors_come_last_and_are_counted() -> None:
     levels = [line.split()[0] for line in lines if line[:1].isalpha() and line[8:9] == " "]
     assert levels == ["ok", "note", "warning", "error"]
     assert lines[-1] == "1 error, 1 warning, 1 note."
-    assert in_sum(FINDINGS[1:2]) == "No errors and no warnings."
+    assert findings_summary(FINDINGS[1:2]) == "No errors and no warnings."
 
 
 def test_piped_output_is_neither_wrapped_nor_padded() -> None:
@@ -88,4 +90,4 @@ def test_a_finding_names_the_line_of_its_key(tmp_path: Path) -> None:
         "poll.interval": 0,
         "shop_api": 0,
     }
-    assert {key: source.place_of(key)[1] for key in line_by_key} == line_by_key
+    assert {key: source.file_and_line(key)[1] for key in line_by_key} == line_by_key

@@ -9,20 +9,20 @@ import pytest
 from rich.console import Console
 
 from bridge.decide.cycle import decide
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Adopted
+from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code, sync_exit_code
-from bridge.report.status.messages import words_of
-from bridge.report.status.one_secret import standing
+from bridge.report.status.messages import message_and_step_lines
+from bridge.report.status.one_secret import version_state
 from bridge.report.status.table import print_status, status_json
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
 from tests.unit.decide.aliases.stack import Stack
 
@@ -36,7 +36,11 @@ def deploy_by_hand(stack, *services, name="db_v7"):
 
 
 def former(stack):
-    return project(stack.desired, stack.former, stack.plan).documents["secrets/db"].former
+    return (
+        build_status_documents(stack.desired, stack.former, stack.plan)
+        .documents["secrets/db"]
+        .former
+    )
 
 
 def test_no_value_is_unused_until_the_hand_made_secret_is():
@@ -57,7 +61,7 @@ def test_an_earlier_mark_does_not_count_beside_a_hand_made_secret():
     assert stack.condition.unused == (1,)
     deploy_by_hand(stack, "pay")
     assert (former(stack), stack.condition.unused) == ("in use", ())
-    assert standing(stack.version("db_v1")) != "unused"
+    assert version_state(stack.version("db_v1")) != "unused"
 
     # This decision sees only one of the secret's services.
     stack.swarm.edit(stack.ids["a"], lambda spec: spec.update(Labels={"team": "shop"}))
@@ -102,7 +106,7 @@ def test_a_hand_made_secret_of_another_name_delays_nothing():
 def test_status_names_the_services_that_keep_a_hand_made_secret():
     stack = Stack()
     deploy_by_hand(stack, "pay", "mail")
-    message, step = words_of(stack.condition)
+    message, step = message_and_step_lines(stack.condition)
     assert "mail, pay: it has the hand-made db_v7" in message
     assert "vault-bridge adopt db" in step
 
@@ -110,7 +114,7 @@ def test_status_names_the_services_that_keep_a_hand_made_secret():
 def may_revoke(stack):
     status = Status(stack.desired, stack.former, stack.plan)
     seen = status.documents["secrets/user"].seen
-    return status.is_done(Goal("kv/db", seen, seen, until_unused=True))
+    return status.is_done(WaitGoal("kv/db", seen, seen, until_unused=True))
 
 
 def shown(stack):
@@ -118,7 +122,9 @@ def shown(stack):
     (secret,) = status_json(stack.plan.conditions)["secrets"]
     pay = secret["services"][-1]
     row = Status(stack.desired, stack.former, stack.plan).rows["db"]
-    document = project(stack.desired, stack.former, stack.plan).documents["secrets/db"]
+    document = build_status_documents(stack.desired, stack.former, stack.plan).documents[
+        "secrets/db"
+    ]
     assert (pay["name"], pay["tasks_ready"]) == ("pay", 1)
     assert "pay" in document.summary
     assert "adopt db" in secret["to_do"]
@@ -140,7 +146,7 @@ def test_it_is_a_warning_until_a_rotation_passes_the_service_by():
     stack.rotate("p3")
     assert shown(stack) == (State.HELD, Reason.HAND_MADE_IN_USE)
     assert exit_code(stack.plan) == Exit.HELD
-    forecast = foresee(stack.desired, stack.former, stack.plan, Memory(), stack.clock())
+    forecast = forecast_changes(stack.desired, stack.former, stack.plan, Memory(), stack.clock())
     assert [hold.service for hold in forecast.holds] == ["pay"]
     assert exit_code(forecast) == sync_exit_code(stack.plan) == Exit.DONE
 
@@ -217,7 +223,9 @@ def test_a_listed_service_that_has_one_beside_its_version_is_passed_by_too():
     stack.seconds_pass(10)
     stack.rotate("p2")
     assert (stack.condition.state, stack.condition.reason) == (State.HELD, Reason.HAND_MADE_IN_USE)
-    assert "docker service update --secret-rm db_v7 a`" in "".join(words_of(stack.condition))
+    assert "docker service update --secret-rm db_v7 a`" in "".join(
+        message_and_step_lines(stack.condition)
+    )
 
 
 @pytest.mark.parametrize("is_listed", [False, True])
@@ -226,11 +234,11 @@ def test_the_plan_names_the_services_that_adopted_aliases_restart(is_listed):
     if not is_listed:
         (db,) = stack.desired.secrets
         stack.desired = replace(stack.desired, secrets=(replace(db, services=()),))
-    adopted = [Adopted(stack.id_of(name)) for _, name in stack.aliases]
+    adopted = [AdoptionMatch(stack.id_of(name)) for _, name in stack.aliases]
     Operator(stack.swarm, stack.desired, clock=stack.clock).adopt({"db": adopted}, "")
     world, now = stack.look_at_all(), stack.clock()
     plan = decide(stack.desired, world, Memory(), now)
-    changes = foresee(stack.desired, world, plan, Memory(), now).changes
+    changes = forecast_changes(stack.desired, world, plan, Memory(), now).changes
     assert [change.service for change in changes if change.service] == ["a", "b", "c"]
 
     stack.cycles_come_to_rest()

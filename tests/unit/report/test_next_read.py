@@ -8,22 +8,27 @@ from math import ceil
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.next_read import with_next_read
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, Instance, Result, judge
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import (
+    InstanceDocuments,
+    WaitGoal,
+    WaitResult,
+    wait_verdicts,
+)
 from tests.support.builders import PATH, created, plan_of
 from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, RETIRED, swarm
 
-WRITTEN = moment(created(3))
+WRITTEN = parse_seconds(created(3))
 
 
 def verdict_on(version, *, after, period=30, **changes):
     """Judge a version some seconds into `wait`, while the bridge has seen v2."""
     world = swarm(RETIRED, BAKED)
-    documents = project(DESIRED, world, plan_of(DESIRED, world)).documents
-    instance = Instance(
+    documents = build_status_documents(DESIRED, world, plan_of(DESIRED, world)).documents
+    instance = InstanceDocuments(
         folder="f",
         heartbeat=replace(BEAT, poll_period=period),
         age=0,
@@ -33,8 +38,10 @@ def verdict_on(version, *, after, period=30, **changes):
         now=WRITTEN + after,
     )
     wanted = Version(version, created(version))
-    goal = Goal(str(PATH), wanted, wanted)
-    return with_next_read(judge(goal, instance)["db"], goal, instance, "db", started=WRITTEN)
+    goal = WaitGoal(str(PATH), wanted, wanted)
+    return with_next_read(
+        wait_verdicts(goal, instance)["db"], goal, instance, "db", started=WRITTEN
+    )
 
 
 @pytest.mark.parametrize(
@@ -42,19 +49,19 @@ def verdict_on(version, *, after, period=30, **changes):
 )
 def test_an_unseen_version_is_unconfirmed(after, period, named):
     verdict = verdict_on(3, after=after, period=period)
-    assert verdict.result == Result.UNCONFIRMED
+    assert verdict.result == WaitResult.UNCONFIRMED
     assert (timestamp(ceil(WRITTEN + 30)) in verdict.message) == named
 
 
 @pytest.mark.parametrize(
     ("version", "reason", "at_first"),
     [
-        (3, Reason.PERMISSION_DENIED, Result.UNCONFIRMED),
-        (2, Reason.VERSION_DELETED, Result.UNCONFIRMED),
-        (2, Reason.PAUSED, Result.HELD),
+        (3, Reason.PERMISSION_DENIED, WaitResult.UNCONFIRMED),
+        (2, Reason.VERSION_DELETED, WaitResult.UNCONFIRMED),
+        (2, Reason.PAUSED, WaitResult.HELD),
     ],
 )
 def test_an_error_of_a_read_counts_only_after_the_next_one(version, reason, at_first):
     held = {"reason": reason, "rollout": "held", "complete": None}
     assert verdict_on(version, after=29, **held).result == at_first
-    assert verdict_on(version, after=40, **held).result == Result.HELD
+    assert verdict_on(version, after=40, **held).result == WaitResult.HELD

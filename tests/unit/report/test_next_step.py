@@ -7,26 +7,26 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.cli.wait.follow import conclusion
+from bridge.cli.wait.follow import closing_lines
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import DEAD, RETIRING, USER
-from bridge.report.status.messages import words_of
-from bridge.report.status.table import lease_words, unchecked_lines
+from bridge.report.status.messages import message_and_step_lines
+from bridge.report.status.table import lease_lines, unchecked_lines
 from bridge.report.vault_status.advice import to_do
 from bridge.report.vault_status.documents import Index, Version
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, judge
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import WaitGoal, wait_verdicts
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     ROLE,
     desired_of,
     document,
@@ -55,10 +55,12 @@ class Shown:
     def __init__(self, desired, world):
         plan = plan_of(desired, world)
         (self.condition,) = plan.conditions
-        self.lines = list(words_of(self.condition, holds=plan.holds))
+        self.lines = list(message_and_step_lines(self.condition, holds=plan.holds))
         (self.step,) = (line for line in self.lines if line.startswith("  To do"))
         self.commands = re.findall("`vault-bridge ([^`]*)`", self.step)
-        documents = project(desired, world, plan, requests=RequestSettings()).documents
+        documents = build_status_documents(
+            desired, world, plan, requests=RequestSettings()
+        ).documents
         self.status = documents["secrets/db"]
         self.in_vault = f"{self.status.summary} {self.status.message} {self.status.to_do}"
 
@@ -71,18 +73,18 @@ def with_issuer(hours_left, age):
 @pytest.mark.parametrize(("hours_left", "age"), [(3, 27), (-1, 29)])
 def test_an_issuer_that_runs_out_is_the_cause(hours_left, age):
     shown = Shown(CERTIFICATE, with_issuer(hours_left, age))
-    assert shown.condition.innermost == Reason.CERTIFICATE_INVALID
+    assert shown.condition.root_reason == Reason.CERTIFICATE_INVALID
     assert "issuer" in shown.step
     assert shown.commands == []
     assert "`vault patch pki/roles/web issuer_ref=ISSUER`" in shown.status.to_do
     assert "resume" not in shown.in_vault
-    assert shown.condition.lost == (hours_left < 0)
+    assert shown.condition.has_lost_credential == (hours_left < 0)
     assert (timestamp(NOW + 3 * HOUR) in shown.status.to_do) == (hours_left > 0)
 
 
 def test_a_certificate_expires_with_its_chain():
     (condition,) = plan_of(CERTIFICATE, with_issuer(3, 1)).conditions
-    assert "expires in 3h" in lease_words(condition, NOW)[0]
+    assert "expires in 3h" in lease_lines(condition, NOW)[0]
 
 
 @pytest.mark.parametrize(("name", "command"), [("db", "resume db"), ("", "resume")])
@@ -98,7 +100,7 @@ def test_a_lost_credential_whose_role_is_forbidden_asks_for_the_right():
     retired = generation_secret(1, labels={RETIRING: timestamp(NOW - 5)})
     lives = {ROLE: Unreadable(Reason.PERMISSION_DENIED, "no"), PATH: document(1)}
     shown = Shown(LEASED, leased_world([retired], [API], {"db_v1": seen(Gone())}, lives=lives))
-    assert shown.condition.innermost == Reason.PERMISSION_DENIED
+    assert shown.condition.root_reason == Reason.PERMISSION_DENIED
     assert "grant" in shown.step
     assert "grant" in shown.status.to_do
 
@@ -122,9 +124,9 @@ def test_a_failed_revocation_names_user_and_lease_and_is_not_forbidden(world):
     assert "v-shop-1" in shown.status.summary
     assert f"{ROLE.lease_prefix}db-1" not in shown.condition.message  # that is logged and sent
     request = Version(1, document(1).versions[1].created)
-    goal = Goal(str(PATH), request, request, True, is_request=True)
+    goal = WaitGoal(str(PATH), request, request, True, is_request=True)
     instance = instance_of(index=Index({str(PATH): ("db",)}, (), {}), secrets={"db": shown.status})
-    text = "\n".join(conclusion(goal, {("x", "db"): judge(goal, instance)["db"]}))
+    text = "\n".join(closing_lines(goal, {("x", "db"): wait_verdicts(goal, instance)["db"]}))
     assert "is not confirmed" in text
     assert "Do not revoke" not in text
 
@@ -147,7 +149,9 @@ def test_retry_is_not_advised_for_a_version_that_is_withdrawn():
 
 
 def test_a_rollback_cannot_be_undone_while_all_are_paused():
-    rolled_back = {aside_label(): Quarantine(By.OPERATOR, BORN, "why").write()}
+    rolled_back = {
+        quarantine_label_name(): Quarantine(QuarantineCause.OPERATOR, PATH_CREATED, "why").write()
+    }
     world = swarm(BAKED, BAKED | rolled_back, on=1)
     assert Shown(DESIRED, world).commands == ["resume db"]
     assert Shown(DESIRED, paused(world, "")).commands == ["resume"]
@@ -169,7 +173,7 @@ def test_a_service_is_named_even_if_the_error_quotes_its_name():
         name="db", message="", vault_version=1, running_version=1, services=(service,), **degraded
     )
     holds = [Hold(secret="db", reason=Reason.FIELD_MISSING, message="no field")]
-    first, second, step = words_of(condition, holds=holds)
+    first, second, step = message_and_step_lines(condition, holds=holds)
     assert (first[:11], second[:4]) == ("db on api: ", "db: ")
     assert "field" in step
 
@@ -178,7 +182,7 @@ def test_a_service_is_named_even_if_the_error_quotes_its_name():
 def test_an_unchecked_credential_gets_a_step_only_if_there_is_no_other(state):
     (condition,) = plan_of(LEASED, leased_world([generation_secret(1)], [API])).conditions
     reason = Reason.UP_TO_DATE if state == State.SYNCED else Reason.PAUSED
-    condition = replace(condition, state=state, reason=reason, unchecked=Unchecked.NO_PASSWORD)
+    condition = replace(condition, state=state, reason=reason, unchecked=UncheckedCause.NO_PASSWORD)
     message, *steps = unchecked_lines([condition])
     assert "unchecked" in message
     assert bool(steps) == (state == State.SYNCED)

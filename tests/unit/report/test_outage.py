@@ -10,10 +10,10 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.outage import KeptCredential, Outage
-from bridge.model.reporting.vitals import STUCK, judge
+from bridge.model.reporting.vitals import STUCK_AFTER_SECONDS, health_status
 from bridge.model.text.times import timestamp
-from bridge.report.notifications.problems import facts_of
-from bridge.report.notifications.routing import KNOWS_NOTHING, messages_of
+from bridge.report.notifications.problems import cycle_facts
+from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
 from bridge.report.outage import describe_outage
 from tests.support.builders import NOW
 
@@ -31,9 +31,11 @@ def failures(outage, *seconds):
 
 def notified(reports):
     """Return the messages of a bridge that never led, by the second at which they are sent."""
-    state, sent = KNOWS_NOTHING, {}
+    state, sent = INITIAL_RECEIVER_STATE, {}
     for report in reports:
-        messages, state = messages_of(Receiver(url_file="/url"), state, facts_of(report, "default"))
+        messages, state = messages_of(
+            Receiver(url_file="/url"), state, cycle_facts(report, "default")
+        )
         if messages:
             (sent[report.at - NOW],) = messages
     return sent
@@ -76,6 +78,6 @@ def test_description_has_the_deadline_and_the_expiry_without_renewals():
 def test_hanging_cycle_restarts_only_a_bridge_that_renews_nothing(outage, healthy):
     now = [0.0]
     heartbeat = Heartbeat(lambda: now[0])
-    heartbeat.follow(lambda: 0.0, lambda: outage)
-    now[0] = 2 * STUCK
-    assert judge(*heartbeat.look()).healthy is healthy
+    heartbeat.track_progress(lambda: 0.0, lambda: outage)
+    now[0] = 2 * STUCK_AFTER_SECONDS
+    assert health_status(*heartbeat.snapshot()).healthy is healthy

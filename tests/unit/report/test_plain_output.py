@@ -6,22 +6,26 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from bridge.cli.wait.follow import conclusion
-from bridge.decide.services.unstarted import AFTER_SHORT_RUN, WITHIN_MONITOR, steps_for_block
+from bridge.cli.wait.follow import closing_lines
+from bridge.decide.services.unstarted import (
+    EXIT_WITHIN_MONITOR_MESSAGE,
+    STEPS_AFTER_SHORT_RUN,
+    steps_for_blocked_rollout,
+)
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import Blocked
+from bridge.model.stored.marks import BlockedRollout
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import BLOCKED, GOOD
 from bridge.report.next_step import step_sentences
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import print_status
-from bridge.report.vault_status.advice import VaultReader
+from bridge.report.vault_status.advice import VaultUserAdviser
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import WaitGoal
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -78,9 +82,9 @@ def test_a_healthy_rotation_has_one_line_and_a_problem_beside_it_another():
 
 def test_wait_prints_one_step_to_a_line():
     status = status_of(swarm(BAKED, FAILED, on=1))
-    goal = Goal(status.source, Version(2, created(2)), Version(2, created(2)))
+    goal = WaitGoal(status.source, Version(2, created(2)), Version(2, created(2)))
     verdict = verdict_of(status, goal.wanted, goal.current)
-    lines = list(conclusion(goal, {("paris", "db"): verdict}))
+    lines = list(closing_lines(goal, {("paris", "db"): verdict}))
     (write,) = (line for line in lines if "vault kv patch" in line)
     (retry,) = (line for line in lines if "vault-bridge retry" in line)
     assert write != retry
@@ -91,7 +95,7 @@ def test_a_credential_that_is_being_replaced_is_not_called_rolled_out():
     world = leased_world([generation_secret(1)], [API])
     plan = plan_of(desired, world)
     assert actions_of(plan, MintGeneration)
-    summary = project(desired, world, plan).documents["secrets/db"].summary
+    summary = build_status_documents(desired, world, plan).documents["secrets/db"].summary
     assert summary.startswith("v1 is in use; a new credential")
 
 
@@ -107,19 +111,24 @@ def test_the_next_step_of_a_new_certificate_comes_before_its_expiry():
 @pytest.mark.parametrize(("stack", "is_needed"), [("shop", False), ("", True)])
 def test_a_job_that_the_next_deploy_runs_needs_no_step(stack, is_needed):
     condition = at_zero(MIGRATE, stack=stack, scales_to_zero=True)
-    advice = VaultReader(condition).advice(awaited=[condition.services[0].steps])
+    advice = VaultUserAdviser(condition).advice(awaited=[condition.services[0].steps])
     assert "docker service scale" in advice.to_do
     assert bool(advice.next_step) == is_needed
 
 
 @pytest.mark.parametrize("short_run", [True, False])
 def test_the_steps_after_a_short_run_follow_from_the_mark_and_not_its_text(short_run):
-    mark = Blocked(
-        reason=Reason.CANNOT_START, why=WITHIN_MONITOR, at=timestamp(NOW), short_run=short_run
+    mark = BlockedRollout(
+        reason=Reason.CANNOT_START,
+        why=EXIT_WITHIN_MONITOR_MESSAGE,
+        at=timestamp(NOW),
+        short_run=short_run,
     )
     secret = secret_of(1, labels={BLOCKED + API.id: mark.write()})
-    versions = world_of(document(1), [secret], [API]).swarm.mirrors
-    assert (steps_for_block(API, versions, mark.why) == AFTER_SHORT_RUN) == short_run
+    versions = world_of(document(1), [secret], [API]).swarm.versions
+    assert (
+        steps_for_blocked_rollout(API, versions, mark.why) == STEPS_AFTER_SHORT_RUN
+    ) == short_run
 
 
 def test_the_next_read_of_a_sealed_vault_is_shown_but_changes_no_message():

@@ -9,7 +9,7 @@ import pytest
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
 from bridge.report.remedies import remedy, remedy_of
-from bridge.report.status.messages import words_of
+from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.kinds import KINDS
 
 _LEASE_REASONS = {
@@ -75,6 +75,8 @@ def test_remedy_names_the_service_if_only_one_is_affected() -> None:
 
 
 def test_message_for_several_kinds_has_a_remedy_for_each() -> None:
-    first, *to_do = words_of(_failed("db", "database"), _failed("key", "kv"), _failed("x", "kv"))
+    first, *to_do = message_and_step_lines(
+        _failed("db", "database"), _failed("key", "kv"), _failed("x", "kv")
+    )
     assert first == "db, key, x: it failed (RollFailed)"
     assert [line.partition(": ")[0] for line in to_do] == ["  To do for db", "  To do for key, x"]

@@ -10,20 +10,19 @@ import pytest
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
-from bridge.model.swarm.service import Kind
-from bridge.model.swarm.view import Unread
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
+from bridge.model.swarm.service import ServiceMode
+from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.report.vault_status.projection import Projector, project
+from bridge.report.vault_status.projection import StatusDocumentBuilder, build_status_documents
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
@@ -34,6 +33,7 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -42,8 +42,12 @@ REQUESTS = RequestSettings()
 ELSEWHERE = KvPath("", "secret", "apps/other")
 DB = replace(wanted("db", "api"), aliases=(("", "db"),))
 DESIRED = desired_of(secrets=[DB, wanted("twin"), wanted("other", "web", path=ELSEWHERE)])
-BAKED, RETIRED = {GOOD: BORN}, {GOOD: BORN, UNUSED: BORN}
-FAILED = {aside_label("id-gone"): Quarantine(By.FAILURE, BORN, "exit 3").write()}
+BAKED, RETIRED = {GOOD: PATH_CREATED}, {GOOD: PATH_CREATED, UNUSED: PATH_CREATED}
+FAILED = {
+    quarantine_label_name("id-gone"): Quarantine(
+        QuarantineCause.FAILURE, PATH_CREATED, "exit 3"
+    ).write()
+}
 API, WEB = service_of("api", "db_v2"), service_of("web", "other_v1")
 
 
@@ -128,24 +132,26 @@ CHANGES = {
     "a service on a hand-made secret": adding(services=[service_of("user3", "db")]),
     "a second one": adding(services=[service_of("user4", "db")]),
     "the failed service is back": adding(services=[service_of("gone")]),
-    "a hand-made secret": adding(secrets=[foreign("db")]),
-    "a foreign secret": adding(secrets=[foreign("own")]),
+    "a hand-made secret": adding(secrets=[unmanaged_secret("db")]),
+    "a foreign secret": adding(secrets=[unmanaged_secret("own")]),
     "an alias": adding(secrets=[alias("db", "id-db_v2")]),
     "an alias of the former version": adding(secrets=[alias("db", "id-db_v1")]),
     "the mark is withdrawn": replacing(secret_of(1, labels=BAKED)),
     "a service on an earlier hand-made secret": adding(
-        secrets=[foreign("db_v0")], services=[service_of("user5", "db_v0")]
+        secrets=[unmanaged_secret("db_v0")], services=[service_of("user5", "db_v0")]
     ),
     "no replicas": api_with(desired_tasks=0),
-    "a job": api_with(kind=Kind.GLOBAL, runs_once=True),
+    "a job": api_with(kind=ServiceMode.GLOBAL, runs_once=True),
     "a rollback target": api_with(previous=frozenset({"id-db_v1"})),
     "back on the former version": api_with(references=(reference("db_v1"),)),
     "a node has a name": swarm_with(node_names={"n1": "worker"}),
     "a service is unclear": swarm_with(unclear=frozenset({"id-gone"})),
-    "a task is not understood": swarm_with(unread=(Unread("task", "t", ""),)),
+    "a task is not understood": swarm_with(unread=(UnparsedObject("task", "t", ""),)),
     "a file stands in": swarm_with(standing_in_files=frozenset({"id-db_v1"})),
-    "a rollback is requested": swarm_with(wishes={"db": OperatorRequest(do=Do.ROLLBACK, at=BORN)}),
-    "all are paused": swarm_with(pauses={"": Pause(BORN)}),
+    "a rollback is requested": swarm_with(
+        wishes={"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=PATH_CREATED)}
+    ),
+    "all are paused": swarm_with(pauses={"": Pause(PATH_CREATED)}),
 }
 STARTS = {
     "finished": rotated(),
@@ -157,12 +163,12 @@ STARTS = {
 
 def must_agree(desired, world, plan, next_cycles):
     """Go from one cycle to each of the others, and back."""
-    projector = Projector()
-    first = projector.project(desired, world, plan, requests=REQUESTS)
+    projector = StatusDocumentBuilder()
+    first = projector.build(desired, world, plan, requests=REQUESTS)
     for name, cycle in next_cycles.items():
-        whole = project(desired, *cycle, requests=REQUESTS)
-        assert projector.project(desired, *cycle, requests=REQUESTS) == whole, name
-        assert projector.project(desired, world, plan, requests=REQUESTS) == first, name
+        whole = build_status_documents(desired, *cycle, requests=REQUESTS)
+        assert projector.build(desired, *cycle, requests=REQUESTS) == whole, name
+        assert projector.build(desired, world, plan, requests=REQUESTS) == first, name
 
 
 @pytest.mark.parametrize(("start", "first"), list(product(STARTS, CHANGES)))
@@ -189,7 +195,7 @@ def test_changes_of_a_credential_show():
     world = leased_world([generation_secret(2)], [API], {"db_v2": seen(life())})
     world = path_is(document(1))(world)
     plan = plan_of(desired, world)
-    lost = replace(plan, conditions=(replace(plan.conditions[0], lost=True),))
+    lost = replace(plan, conditions=(replace(plan.conditions[0], has_lost_credential=True),))
     cycles = {
         "unconfirmed": (world, replace(plan, unconfirmed=frozenset({"id-db_v2"}))),
         "requested": (path_is(document(2))(world), plan),
@@ -200,7 +206,11 @@ def test_changes_of_a_credential_show():
 
 def test_a_version_that_expires_is_no_longer_advised():
     desired = desired_of("api")
-    failed = {aside_label("id-api"): Quarantine(By.FAILURE, BORN, "exit 3").write()}
+    failed = {
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.FAILURE, PATH_CREATED, "exit 3"
+        ).write()
+    }
     secrets = [secret_of(1, labels=BAKED), secret_of(2, labels=failed)]
     world = world_of(first_deleted_at(NOW + 50), secrets, [service_of("api", "db_v1")])
     plan = plan_of(desired, world)
@@ -214,12 +224,12 @@ def test_a_task_with_an_adopted_value_shows_when_its_secret_is_removed():
 
 
 def test_only_what_a_change_touches_is_projected_again():
-    projector, world = Projector(), rotated()
+    projector, world = StatusDocumentBuilder(), rotated()
     plan = plan_of(DESIRED, world)
-    first = projector.project(DESIRED, world, plan)
-    assert projector.project(DESIRED, CHANGES["Vault is read later"](world), plan) is first
+    first = projector.build(DESIRED, world, plan)
+    assert projector.build(DESIRED, CHANGES["Vault is read later"](world), plan) is first
     world = CHANGES["a crash"](CHANGES["the swarm is read later"](CHANGES["an old task"](world)))
-    second = projector.project(DESIRED, world, plan_of(DESIRED, world))
+    second = projector.build(DESIRED, world, plan_of(DESIRED, world))
     assert second.documents["secrets/db"] != first.documents["secrets/db"]
     assert second.documents["secrets/other"] is first.documents["secrets/other"]
 
@@ -233,13 +243,13 @@ def test_a_shared_secret_does_not_make_the_status_of_other_services_again():
     secrets = [secret_of(1, name=name, path=path, labels=BAKED) for name, path in paths.items()]
     services = [service_of(f"web_{name}", f"{name}_v1", "ca_v1") for name in names]
     world = world_of(dict.fromkeys(paths.values(), document(1)), secrets, services)
-    projector = Projector()
-    first = projector.project(desired, world, plan_of(desired, world))
+    projector = StatusDocumentBuilder()
+    first = projector.build(desired, world, plan_of(desired, world))
 
     others = tuple(task for task in world.swarm.tasks if task.service_id != services[0].id)
     world = swarm_with(tasks=others)(world)
     plan = plan_of(desired, world)
-    second = projector.project(desired, world, plan)
-    assert second == project(desired, world, plan)
+    second = projector.build(desired, world, plan)
+    assert second == build_status_documents(desired, world, plan)
     assert second.documents["secrets/ca"] != first.documents["secrets/ca"]
     assert second.documents["secrets/b"] is first.documents["secrets/b"]

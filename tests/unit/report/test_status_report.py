@@ -9,13 +9,13 @@ import pytest
 from rich.console import Console
 
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.reasons import Reason, State
 from bridge.model.text.times import timestamp
-from bridge.report.status.one_secret import print_one
+from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.origin import print_leader
 from bridge.report.status.table import print_status
-from bridge.report.terminal.rows import top_of
+from bridge.report.terminal.rows import first_lines_that_fit
 from tests.support import page_scenes as scenes
 from tests.support.page_scenes import NOW, Scene
 
@@ -28,7 +28,7 @@ def lines(
     console = Console(
         file=out, width=width or 80, force_terminal=bool(width), color_system=None, highlight=False
     )
-    report = scene.known().report
+    report = scene.bridge_state().report
     assert report
     assert report.plan
     conditions = report.plan.conditions
@@ -42,7 +42,7 @@ def lines(
 def test_an_unfinished_rotation_warns_against_revoking_the_value_in_use(scene) -> None:
     warning = "".join(line for line in lines(scene(), 0) if line.startswith("Do not revoke"))
     assert bool(warning) == (scene is not scenes.fine)
-    for secret in scene().known().report.plan.conditions:
+    for secret in scene().bridge_state().report.plan.conditions:
         assert f"{secret.name}_v{secret.vault_version}" not in warning
         if 0 < (secret.running_version or 0) < (secret.vault_version or 0) and not secret.leases:
             assert f"{secret.name}_v{secret.running_version}" in warning
@@ -85,7 +85,7 @@ def test_a_terminal_gets_as_many_lines_as_it_has_rows_for(
     text: str, height: int, shown: str
 ) -> None:
     """The terminal wraps long lines, and colour codes take no room."""
-    assert top_of(text, 20, height) == shown
+    assert first_lines_that_fit(text, 20, height) == shown
 
 
 def test_an_outage_is_one_message_for_all_secrets() -> None:
@@ -109,14 +109,14 @@ def test_held_version_is_shown_along_with_a_failed_service() -> None:
 
 def test_one_secret_fits_on_a_narrow_terminal() -> None:
     """Its versions are whole; who uses them is in the table of services, too."""
-    report = scenes.failed().known().report
+    report = scenes.failed().bridge_state().report
     assert report
     assert report.plan
     assert report.world
     condition = next(c for c in report.plan.conditions if c.state == State.DEGRADED)
     out = io.StringIO()
     console = Console(file=out, width=80, force_terminal=True, color_system=None, highlight=False)
-    print_one(condition, report.world.swarm, "production", console, NOW)
+    print_secret_details(condition, report.world.swarm, "production", console, NOW)
     shown = out.getvalue()
     assert "failed on a service" in shown
     assert "2027-01-15T07:50:00Z" in shown
@@ -172,7 +172,9 @@ def test_leader_line_reflects_the_heartbeat(
 ) -> None:
     """If the leader has just exited, another bridge may take over and renew the leases."""
     heartbeat = timestamp(NOW - age)
-    holder = Holder(id="1", host="m1", process="", configuration="", at=heartbeat, ended=ended)
+    holder = LeaderLeaseHolder(
+        id="1", host="m1", process="", configuration="", at=heartbeat, ended=ended
+    )
     out = io.StringIO()
     print_leader(holder, Console(file=out, width=999), NOW, leased=True)
     output = out.getvalue().strip()

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 
 from bridge import encode
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.encode.console import TextConsole
 from bridge.model.cycle.memory import Memory
 from bridge.model.reporting.findings import Finding, Level
@@ -25,8 +25,10 @@ FEW = settings(QUICK, max_examples=40)
 
 @pytest.fixture(scope="module")
 def held():
-    report = sealed().known().report
-    return report.plan, foresee(sealed().desired, report.world, report.plan, Memory(), report.at)
+    report = sealed().bridge_state().report
+    return report.plan, forecast_changes(
+        sealed().desired, report.world, report.plan, Memory(), report.at
+    )
 
 
 def test_a_plan_with_holds_is_not_up_to_date(held):

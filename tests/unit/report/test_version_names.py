@@ -6,17 +6,17 @@ from dataclasses import asdict, replace
 
 import pytest
 
-from bridge.cli.wait.follow import conclusion, freed_json
+from bridge.cli.wait.follow import closing_lines, freed_json
 from bridge.model.configuration.desired import Retain
 from bridge.model.content.payload import Concealed
-from bridge.model.stored.replaced import Replaced, read_replaced, write_replaced
-from bridge.model.stored.requests import Adopted
-from bridge.model.versions.labels import REPLACES, SAME
+from bridge.model.stored.replaced import ReplacedVersion, read_replaced, write_replaced
+from bridge.model.stored.requests import AdoptionMatch
+from bridge.model.versions.labels import REPLACES, SAME_BYTES
 from bridge.model.versions.version_name import name_version
 from bridge.operate.requests import Operator
 from bridge.report.vault_status.documents import SecretStatus, parse
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, Result, Verdict
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict
 from tests.support.builders import PATH, document, secret_of, service_of, world_of
 from tests.unit.decide.aliases.stack import Stack
 from tests.unit.evidence.audit_scenes import page_at, record
@@ -54,21 +54,23 @@ def moved_in(*, has_alias=True, **forgotten):
     if not has_alias:
         secret = replace(stack.desired.secrets[0], aliases=())
         stack.desired = replace(stack.desired, secrets=(secret,))
-    created = stack.look_at_all().vault.at(stack.desired.secrets[0].source).versions[1].created
-    adopted = [Adopted(stack.id_of("db"), 1, created)]
+    created = (
+        stack.look_at_all().vault.result_for(stack.desired.secrets[0].source).versions[1].created
+    )
+    adopted = [AdoptionMatch(stack.id_of("db"), 1, created)]
     for number, (service, value) in enumerate(forgotten.items(), 7):
         name = f"db_v{number}"
         stack.swarm.create_secret(name, Concealed(value.encode()), {})
         reference = stack.references()[0] | {"SecretID": stack.id_of(name), "SecretName": name}
         stack.swarm.deploy(service, 1, "rollback", secrets=[reference])
-        adopted.append(Adopted(stack.id_of(name)))
+        adopted.append(AdoptionMatch(stack.id_of(name)))
     Operator(stack.swarm, stack.desired, clock=stack.clock).adopt({"db": adopted}, "")
     stack.cycles_come_to_rest()
     return stack
 
 
 def freed(stack):
-    status = project(stack.desired, stack.former, stack.plan).documents["secrets/db"]
+    status = build_status_documents(stack.desired, stack.former, stack.plan).documents["secrets/db"]
     return [value.name for value in status.freed]
 
 
@@ -124,7 +126,7 @@ def rotated(*former, labels=None):
 
 def last_line(status):
     verdicts = {("x", "db"): verdict_of(status, status.seen, status.seen)}
-    return next(conclusion(Goal(str(PATH), status.seen, status.seen, True), verdicts))
+    return next(closing_lines(WaitGoal(str(PATH), status.seen, status.seen, True), verdicts))
 
 
 ADOPTED = secret_of(1, docker_name="db_v8", labels=RETIRED)
@@ -149,8 +151,10 @@ def test_a_number_that_vault_has_reused_is_not_offered():
 
 
 def test_a_recorded_version_with_the_value_in_use_is_not_named():
-    recorded = write_replaced([Replaced("id-db_v2", "db_v2", 2), Replaced(ADOPTED.id, "db_v8", 1)])
-    labels = {REPLACES: recorded, SAME: ADOPTED.id}
+    recorded = write_replaced(
+        [ReplacedVersion("id-db_v2", "db_v2", 2), ReplacedVersion(ADOPTED.id, "db_v8", 1)]
+    )
+    labels = {REPLACES: recorded, SAME_BYTES: ADOPTED.id}
     status = rotated(ADOPTED, secret_of(2, labels=RETIRED), labels=labels)
     assert [value.name for value in status.freed] == ["v2"]
 
@@ -159,7 +163,7 @@ def test_nothing_is_freed_while_another_swarm_is_behind():
     status = rotated(ADOPTED)
     verdicts = {("x", "db"): verdict_of(status, status.seen, status.seen)}
     assert freed_json(verdicts)
-    assert freed_json(verdicts | {("y", "db"): Verdict(Result.ROLLING, "")}) == []
+    assert freed_json(verdicts | {("y", "db"): WaitVerdict(WaitResult.ROLLING, "")}) == []
 
 
 def test_the_audit_report_names_the_adopted_version_that_a_service_is_back_on():

@@ -6,9 +6,9 @@ import pytest
 
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import FAILED, UNUSED
-from bridge.report.status.one_secret import standing
+from bridge.report.status.one_secret import version_state
 from tests.support.builders import (
-    BORN,
+    PATH_CREATED,
     desired_of,
     document,
     plan_of,
@@ -24,7 +24,7 @@ AGAIN = "2026-11-20T00:00:00Z"
 
 def test_a_number_that_is_in_use_again_is_not_to_be_retired() -> None:
     """The path was deleted and written again, so it has two versions 1, and services use one."""
-    unused = {"vault-bridge.good": BORN, UNUSED: BORN}
+    unused = {"vault-bridge.good": PATH_CREATED, UNUSED: PATH_CREATED}
     former = [secret_of(number, labels=unused) for number in (1, 2)]
     new = secret_of(1, born=AGAIN, docker_name="db_v1_dmrc", labels={"vault-bridge.good": AGAIN})
     services = [service_of("api", "db_v1_dmrc")]
@@ -35,9 +35,9 @@ def test_a_number_that_is_in_use_again_is_not_to_be_retired() -> None:
 
 
 def test_a_version_that_failed_and_may_be_tried_again_is_not_on_trial() -> None:
-    world = world_of(document(2), [secret_of(1), secret_of(2, labels={FAILED: BORN})])
-    newest, former = world.swarm.mirrors_of("default", "db")
-    assert (standing(newest), standing(former)) == ("failed before", "on trial")
+    world = world_of(document(2), [secret_of(1), secret_of(2, labels={FAILED: PATH_CREATED})])
+    newest, former = world.swarm.versions_of("default", "db")
+    assert (version_state(newest), version_state(former)) == ("failed before", "on trial")
 
 
 @pytest.mark.parametrize(

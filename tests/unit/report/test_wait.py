@@ -9,32 +9,37 @@ from datetime import UTC, datetime
 import pytest
 
 from bridge.cli.wait.environment import find_token
-from bridge.cli.wait.follow import conclusion, exit_code, follow
+from bridge.cli.wait.follow import closing_lines, poll_until_final, wait_exit_code
 from bridge.config import load
 from bridge.errors import ConfigError, LoginRefused, VaultUnreachable
 from bridge.model.configuration.desired import Content, Format, Grant, Tree
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
+from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
-from bridge.model.stored.since import Since
 from bridge.model.versions.documents import PathList, Unreadable
-from bridge.model.versions.labels import GOOD, ROLL, SAME, SINCE, UNUSED
+from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD, ROLL, SAME_BYTES, UNUSED
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, judge
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import (
+    InstanceDocuments,
+    WaitGoal,
+    WaitResult,
+    WaitVerdict,
+    wait_verdicts,
+)
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     actions_of,
     created,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
@@ -43,6 +48,7 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -63,14 +69,16 @@ NEW = task_of(API, "db_v2")
 
 def results(world, version=2, current=None, *, desired=DESIRED, age=0.0):
     """Return the results of `--until running` and of `--until unused`."""
-    documents = project(desired, world, plan_of(desired, world)).documents
+    documents = build_status_documents(desired, world, plan_of(desired, world)).documents
     index, path = documents["index"], str(PATH)
     secrets = {name: documents[f"secrets/{name}"] for name in index.paths.get(path, ())}
-    instance = Instance(
+    instance = InstanceDocuments(
         folder="f", heartbeat=BEAT, age=age, answered=True, index=index, secrets=secrets
     )
     versions = [Version(n, created(n)) for n in (version, current or version)]
-    judgements = (judge(Goal(path, *versions, unused), instance) for unused in (False, True))
+    judgements = (
+        wait_verdicts(WaitGoal(path, *versions, unused), instance) for unused in (False, True)
+    )
     return tuple(
         " ".join(verdict.result for verdict in verdicts.values()) for verdicts in judgements
     )
@@ -100,15 +108,21 @@ CASES = {
     "failed": (swarm(BAKED, FAILED, on=1), 2, 2, "failed", "failed"),
     "successor failed": (swarm(BAKED, FAILED, on=1), 1, 2, "done", "held"),
     "predecessor failed": (swarm(BAKED, FAILED, on=1, current=3), 3, 3, "rolling", "rolling"),
-    "same value": (swarm(BAKED, BAKED | {SAME: "id-db_v1"}), 2, 2, "done", "held"),
+    "same value": (swarm(BAKED, BAKED | {SAME_BYTES: "id-db_v1"}), 2, 2, "done", "held"),
     "kv rollback": (
-        swarm(BAKED, FAILED | {UNUSED: BORN}, BAKED | {SAME: "id-db_v1"}, on=3),
+        swarm(BAKED, FAILED | {UNUSED: PATH_CREATED}, BAKED | {SAME_BYTES: "id-db_v1"}, on=3),
         3,
         3,
         "done",
         "held",
     ),
-    "same as a pruned one": (swarm({UNUSED: BORN}, BAKED | {SAME: "gone"}), 2, 2, "done", "held"),
+    "same as a pruned one": (
+        swarm({UNUSED: PATH_CREATED}, BAKED | {SAME_BYTES: "gone"}),
+        2,
+        2,
+        "done",
+        "held",
+    ),
     "service missing": (world_of(document(1), [secret_of(1)]), 1, 1, "held", "held"),
     "denied": (world_of(Unreadable(Reason.PERMISSION_DENIED, "no")), 1, 1, "held", "held"),
 }
@@ -121,12 +135,12 @@ def test_result_for_each_state_of_one_secret(case):
 
 
 @pytest.mark.parametrize("torn", [False, True])
-@pytest.mark.parametrize("by", [By.FAILURE, By.OPERATOR])
+@pytest.mark.parametrize("by", [QuarantineCause.FAILURE, QuarantineCause.OPERATOR])
 def test_a_rollback_target_on_which_tasks_crash_is_not_complete(by, torn):
     api = service_of("api", "db_v1", update_started=NOW - 3600, torn=torn)
     crashed = {"slot": 1, "state": "failed", "desired_state": "shutdown"}
     tasks = [task_of(api, "db_v1", number=n, seen=NOW - 10 * n, **crashed) for n in (2, 3)]
-    marked = {aside_label("id-api"): Quarantine(by, BORN, "why").write()}
+    marked = {quarantine_label_name("id-api"): Quarantine(by, PATH_CREATED, "why").write()}
     secrets = [secret_of(1, labels=BAKED), secret_of(2, labels=marked)]
     world = world_of(document(2), secrets, [api], [task_of(api, "db_v1", slot=1), *tasks])
     assert "done" not in results(world, 1, 2)
@@ -146,7 +160,7 @@ def test_every_secret_of_a_path_counts_and_one_may_keep_its_value(on, running, u
     secrets = [
         *swarm(RETIRED, BAKED).swarm.secrets,
         secret_of(1, name="user", labels=BAKED),
-        secret_of(2, name="user", labels=BAKED | {SAME: "id-user_v1"}),
+        secret_of(2, name="user", labels=BAKED | {SAME_BYTES: "id-user_v1"}),
         *(secret_of(n, name="spare") for n in (1, 2)),
     ]
     world = world_of(document(2), secrets, [API, service_of("web", f"user_v{on}")])
@@ -177,20 +191,20 @@ def test_an_annotation_fits_and_begins_with_the_failure():
     failed = swarm(BAKED, FAILED, on=1).swarm
     secrets = [*failed.secrets, *(secret_of(2, name=name) for name in names)]
     world = world_of(document(2), secrets, failed.services)
-    text = project(desired, world, plan_of(desired, world)).annotations[PATH]
+    text = build_status_documents(desired, world, plan_of(desired, world)).annotations[PATH]
     assert text.startswith("db: v2 failed on api and was rolled back; v1 is in use | ")
     assert len(text.encode()) == 512
 
 
 def test_the_former_value_is_in_use_as_soon_as_vault_has_a_newer_one():
     world = swarm(RETIRED, BAKED, current=3)
-    status = project(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
+    status = build_status_documents(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
     assert (status.complete.version, status.former) == (2, "in use")
 
 
 def test_a_lease_id_that_vault_quotes_is_left_out():
     world = world_of(Unreadable(Reason.VAULT_REFUSED, f"no db/creds/app/{'x' * 24} here"))
-    status = project(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
+    status = build_status_documents(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
     assert status.message == "no db/creds/app/... here"
 
 
@@ -214,11 +228,12 @@ def test_waiting_stops_with_the_right_code_and_time(polls, code, seconds):
         if outcomes == ["outage"]:
             raise VaultUnreachable("sealed")
         return {
-            (str(n), ""): Verdict(Result(outcome), outcome) for n, outcome in enumerate(outcomes)
+            (str(n), ""): WaitVerdict(WaitResult(outcome), outcome)
+            for n, outcome in enumerate(outcomes)
         }
 
-    verdicts = follow(poll, 100, lambda _: None, lambda: sum(slept), slept.append)
-    assert (exit_code(verdicts), sum(slept)) == (code, seconds)
+    verdicts = poll_until_final(poll, 100, lambda _: None, lambda: sum(slept), slept.append)
+    assert (wait_exit_code(verdicts), sum(slept)) == (code, seconds)
 
 
 def test_the_token_is_found_as_vault_finds_it(tmp_path):
@@ -262,7 +277,7 @@ def test_a_tree_above_the_prefix_mirrors_neither_status_nor_trigger(tmp_path):
     poll = {"trigger": {"mount": "secret", "path": "t[1]"}}
     (tree,) = loaded(tmp_path, trees=tree_at("/"), poll=poll).desired.trees
     paths = ("bridge-status/paris/secrets/db", "t[1]", "bridge-status-2/db", "t1")
-    assert [tree.has(path) for path in paths] == [False, False, True, True]
+    assert [tree.includes(path) for path in paths] == [False, False, True, True]
 
 
 @pytest.mark.parametrize("listed", [(), ("api",)])
@@ -272,12 +287,12 @@ def test_a_tree_above_the_prefix_mirrors_neither_status_nor_trigger(tmp_path):
 def test_an_unlisted_service_on_a_hand_made_version_is_not_overlooked(listed, name, result):
     desired = desired_of(secrets=[replace(wanted("db", *listed), adopt_names=("old.7",))])
     services = [service_of("forgotten", name), *[API] * len(listed)]
-    world = world_of(document(2), [foreign(name), secret_of(2, labels=BAKED)], services)
+    world = world_of(document(2), [unmanaged_secret(name), secret_of(2, labels=BAKED)], services)
     assert results(world, desired=desired) == (result, result)
 
 
 def test_a_hand_made_version_on_a_node_that_is_down_is_in_use():
-    secrets = [foreign("db_v1"), secret_of(2, labels=BAKED)]
+    secrets = [unmanaged_secret("db_v1"), secret_of(2, labels=BAKED)]
     world = world_of(document(2), secrets, [API], old_task("db_v1", lost=True))
     assert results(world) == ("done", "rolling")
 
@@ -294,7 +309,9 @@ def test_one_crash_takes_unused_away_in_the_cycle_that_sees_it():
 
 
 def test_services_without_replicas_confirm_nothing():
-    deferred = RollRecord(before=(), index=1, at=BORN, done=BORN, untried=True).write()
+    deferred = RollRecord(
+        before=(), index=1, at=PATH_CREATED, done=PATH_CREATED, untried=True
+    ).write()
     secrets = [secret_of(1, labels=BAKED), secret_of(2, labels={ROLL + API.id: deferred})]
     world = world_of(document(2), secrets, [replace(API, desired_tasks=0)])
     assert results(world) == ("held", "held")
@@ -337,15 +354,18 @@ def test_a_lease_that_vault_does_not_confirm_is_not_complete(answer, complete):
     ids=["a patch", "a rotation that missed its field", "an older bridge", "no rotation"],
 )
 def test_same_content_counts_only_before_a_rotation_is_confirmed(rotated, through, expected):
-    since = {SINCE: Since(2, created(2), rotated, through).write()}
-    status = status_of(swarm(RETIRED, BAKED, BAKED | since | {SAME: "id-db_v2"}, on=3))
+    since = {CONTENT_ORIGIN: ContentOrigin(2, created(2), rotated, through).write()}
+    status = status_of(swarm(RETIRED, BAKED, BAKED | since | {SAME_BYTES: "id-db_v2"}, on=3))
     third = Version(3, created(3))
     versions = [Version(1, created(1)), Version(2, created(2)), third]
     assert [verdict_of(status, version, third).result for version in versions] == expected
 
 
 def test_a_secret_without_services_makes_no_later_write_a_rotation():
-    since = {SINCE: Since(2, created(2), rotated=True, through=4).write(), SAME: "id-db_v2"}
+    since = {
+        CONTENT_ORIGIN: ContentOrigin(2, created(2), rotated=True, through=4).write(),
+        SAME_BYTES: "id-db_v2",
+    }
     status = status_of(swarm(RETIRED, BAKED, BAKED | since, BAKED | since, on=4))
     status = replace(status, services=(), former="none")
     assert verdict_of(status, Version(3, created(3)), Version(4, created(4))).result == "held"
@@ -353,7 +373,10 @@ def test_a_secret_without_services_makes_no_later_write_a_rotation():
 
 @pytest.mark.parametrize(("elsewhere", "result"), [(False, "held"), (True, "done")])
 def test_a_field_may_stay_if_another_instance_has_a_changed_one(elsewhere, result):
-    status, second = status_of(swarm(BAKED, BAKED | {SAME: "id-db_v1"})), Version(2, created(2))
+    status, second = (
+        status_of(swarm(BAKED, BAKED | {SAME_BYTES: "id-db_v1"})),
+        Version(2, created(2)),
+    )
     assert verdict_of(status, second, second, changed_elsewhere=elsewhere).result == result
 
 
@@ -364,31 +387,33 @@ def test_a_window_that_opens_before_the_timeout_is_waited_for(timeout, waits, pa
     rollout = replace(DESIRED.rollout, windows=(Window.read(f"{hour:02}:00-{hour:02}:30"),))
     world, second = swarm(BAKED, {}, on=1), Version(2, created(2))
     if paused:
-        world = replace(world, swarm=replace(world.swarm, pauses={"db": Pause(BORN)}))
+        world = replace(world, swarm=replace(world.swarm, pauses={"db": Pause(PATH_CREATED)}))
     held = verdict_of(status_of(world, replace(DESIRED, rollout=rollout)), second, second)
     slept = []
 
     def poll():
-        return {("", ""): held if len(slept) < 100 else Verdict(Result.DONE, "")}
+        return {("", ""): held if len(slept) < 100 else WaitVerdict(WaitResult.DONE, "")}
 
-    verdicts = follow(poll, timeout, lambda _: None, lambda: sum(slept), slept.append)
-    assert exit_code(verdicts) == (0 if waits and not paused else 3)
+    verdicts = poll_until_final(poll, timeout, lambda _: None, lambda: sum(slept), slept.append)
+    assert wait_exit_code(verdicts) == (0 if waits and not paused else 3)
 
 
 def test_a_former_credential_that_was_pruned_is_still_named():
     desired = desired_of(secrets=[leased("api")])
     for number, former in ((1, "none"), (2, "unused")):
         world = leased_world([generation_secret(number)], [service_of("api", f"db_v{number}")])
-        status = project(desired, world, plan_of(desired, world)).documents["secrets/db"]
+        status = build_status_documents(desired, world, plan_of(desired, world)).documents[
+            "secrets/db"
+        ]
         assert status.former == former
 
 
 def test_a_superseded_generation_is_answered_with_the_number_to_wait_for():
     desired = desired_of(secrets=[leased("api")])
     world = leased_world([generation_secret(2)], [API])
-    documents = project(desired, world, plan_of(desired, world)).documents
+    documents = build_status_documents(desired, world, plan_of(desired, world)).documents
     status = documents["secrets/db"]
-    instance = Instance(
+    instance = InstanceDocuments(
         folder="f",
         heartbeat=BEAT,
         age=0,
@@ -396,16 +421,21 @@ def test_a_superseded_generation_is_answered_with_the_number_to_wait_for():
         index=documents["index"],
         secrets={"db": status},
     )
-    assert judge(Goal(status.source, Version(1, ""), None), instance)["db"].to_do.endswith(
-        "--version 2"
+    assert wait_verdicts(WaitGoal(status.source, Version(1, ""), None), instance)[
+        "db"
+    ].to_do.endswith("--version 2")
+    assert (
+        wait_verdicts(WaitGoal(status.source, Version(2, ""), None), instance)["db"].result
+        == WaitResult.DONE
     )
-    assert judge(Goal(status.source, Version(2, ""), None), instance)["db"].result == Result.DONE
 
 
 def test_the_age_of_a_write_includes_the_wait():
     version = Version(2, created(2))
-    goal = Goal("kv/db", version, version, age=6.0)
-    (line,) = conclusion(goal, {("default", "db"): Verdict(Result.DONE, "")}, waited=191.0)
+    goal = WaitGoal("kv/db", version, version, age=6.0)
+    (line,) = closing_lines(
+        goal, {("default", "db"): WaitVerdict(WaitResult.DONE, "")}, waited=191.0
+    )
     assert "written 3m ago" in line
 
 
@@ -414,19 +444,19 @@ def test_the_age_of_a_write_includes_the_wait():
 )
 def test_a_failure_has_a_step_even_if_its_status_has_none(current, step):
     world = swarm(BAKED, FAILED, on=1, current=current)
-    documents = project(DESIRED, world, plan_of(DESIRED, world)).documents
+    documents = build_status_documents(DESIRED, world, plan_of(DESIRED, world)).documents
     secrets = {"db": replace(documents["secrets/db"], to_do="", steps=())}
-    instance = Instance(
+    instance = InstanceDocuments(
         folder="f", heartbeat=BEAT, age=0, answered=True, index=documents["index"], secrets=secrets
     )
-    goal = Goal(str(PATH), Version(2, created(2)), Version(current, created(current)))
-    verdict = judge(goal, instance)["db"]
-    assert verdict.result == Result.FAILED
+    goal = WaitGoal(str(PATH), Version(2, created(2)), Version(current, created(current)))
+    verdict = wait_verdicts(goal, instance)["db"]
+    assert verdict.result == WaitResult.FAILED
     assert step in verdict.to_do
 
 
 @pytest.mark.parametrize("result", ["rolling", "unconfirmed", "held", "away", "failed"])
 def test_another_wait_is_advised_only_for_what_is_under_way(result):
-    goal = Goal("kv/db", Version(2, created(2)), None)
-    *_, step = conclusion(goal, {("default", "db"): Verdict(Result(result), "")})
+    goal = WaitGoal("kv/db", Version(2, created(2)), None)
+    *_, step = closing_lines(goal, {("default", "db"): WaitVerdict(WaitResult(result), "")})
     assert ("wait again" in step) == (result in ("rolling", "unconfirmed"))

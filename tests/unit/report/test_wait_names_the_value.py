@@ -6,19 +6,19 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.cli.wait.follow import conclusion, exit_code, follow, freed_values
+from bridge.cli.wait.follow import closing_lines, freed_values, poll_until_final, wait_exit_code
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.stored.requests import Request
-from bridge.model.stored.since import Since
+from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.stored.requests import RotationRequest
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion
-from bridge.model.versions.labels import REQUESTS_AFTER, SAME, SINCE, UNUSED
+from bridge.model.versions.labels import CONTENT_ORIGIN, REQUESTS_AFTER, SAME_BYTES, UNUSED
 from bridge.report.vault_status.documents import Index, Version
-from bridge.report.vault_status.verdict import Goal, Result, Verdict, judge
+from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict, wait_verdicts
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     actions_of,
     created,
     desired_of,
@@ -38,16 +38,16 @@ from tests.unit.report.wait_scenes import BAKED, FAILED, RETIRED, status_of, swa
 def waited(world, number, age=5.0):
     version = Version(number, created(number))
     verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
-    assert exit_code(verdicts) == 0
-    goal = Goal(str(PATH), version, version, True, age=age)
-    return freed_values(verdicts), list(conclusion(goal, verdicts))
+    assert wait_exit_code(verdicts) == 0
+    goal = WaitGoal(str(PATH), version, version, True, age=age)
+    return freed_values(verdicts), list(closing_lines(goal, verdicts))
 
 
 def only(*secrets, current):
     return world_of(document(current), secrets, [service_of("api", secrets[-1].name)])
 
 
-ROTATED = {SINCE: Since(3, created(3), rotated=True).write()}
+ROTATED = {CONTENT_ORIGIN: ContentOrigin(3, created(3), rotated=True).write()}
 
 
 @pytest.mark.parametrize(
@@ -56,8 +56,8 @@ ROTATED = {SINCE: Since(3, created(3), rotated=True).write()}
         (swarm(BAKED, on=1), 1, []),
         (only(secret_of(3, labels=BAKED), current=3), 3, []),
         (swarm(RETIRED, BAKED), 2, ["v1"]),
-        (swarm(RETIRED, FAILED | {UNUSED: BORN}, BAKED, on=3), 3, ["v1"]),
-        (swarm(RETIRED, RETIRED, BAKED | {SAME: "id-db_v1"}, on=3), 3, ["v2"]),
+        (swarm(RETIRED, FAILED | {UNUSED: PATH_CREATED}, BAKED, on=3), 3, ["v1"]),
+        (swarm(RETIRED, RETIRED, BAKED | {SAME_BYTES: "id-db_v1"}, on=3), 3, ["v2"]),
         (
             only(secret_of(3, labels=BAKED | ROTATED), current=3),
             3,
@@ -94,9 +94,9 @@ def test_a_write_that_is_not_recent_is_said_first():
 @pytest.mark.parametrize(
     ("other", "seconds"),
     [
-        (Verdict(Result.HELD, "a field is missing"), 3),
-        (Verdict(Result.HELD, "the window opens soon", ends_in=0), 99),
-        (Verdict(Result.DONE, ""), 100),
+        (WaitVerdict(WaitResult.HELD, "a field is missing"), 3),
+        (WaitVerdict(WaitResult.HELD, "the window opens soon", ends_in=0), 99),
+        (WaitVerdict(WaitResult.DONE, ""), 100),
     ],
 )
 def test_a_former_value_is_not_awaited_while_another_secret_is_held(other, seconds):
@@ -104,28 +104,32 @@ def test_a_former_value_is_not_awaited_while_another_secret_is_held(other, secon
     verdicts = {("x", "a"): verdict_of(status_of(swarm(BAKED, BAKED)), second, second)}
     verdicts["x", "b"] = other
     slept = []
-    result = follow(lambda: verdicts, 100, lambda _: None, lambda: sum(slept), slept.append)
-    assert exit_code(result) == 3
+    result = poll_until_final(
+        lambda: verdicts, 100, lambda _: None, lambda: sum(slept), slept.append
+    )
+    assert wait_exit_code(result) == 3
     assert seconds <= sum(slept) <= seconds + 1
 
 
 def requested_at(*times):
     versions = {n: KvVersion(timestamp(at)) for n, at in enumerate(times, 1)}
-    return KvDocument(BORN, len(times), versions)
+    return KvDocument(PATH_CREATED, len(times), versions)
 
 
 @pytest.mark.parametrize(("answers", "results"), [(True, ["done", "rolling"]), (False, None)])
 def test_a_request_is_answered_by_its_label_whatever_the_time_of_issue(answers, results):
     requests = requested_at(NOW - 50, NOW - 10)
-    first = Request(str(PATH), 1, requests.versions[1].created)
+    first = RotationRequest(str(PATH), 1, requests.versions[1].created)
     credential = generation_secret(1, labels=first.label if answers else {}, age=100)
     world = leased_world([credential], [service_of("api", "db_v1")])
     world = replace(world, vault=replace(world.vault, paths={**world.vault.paths, PATH: requests}))
     status = status_of(world, desired_of(secrets=[leased("api", rotate_on=PATH)]))
     instance = instance_of(index=Index({str(PATH): ("db",)}, (), {}), secrets={"db": status})
     earlier, later = (Version(n, v.created) for n, v in requests.versions.items())
-    goals = (Goal(str(PATH), wanted, later, is_request=True) for wanted in (earlier, later))
-    assert [judge(goal, instance)["db"].result for goal in goals] == (results or ["rolling"] * 2)
+    goals = (WaitGoal(str(PATH), wanted, later, is_request=True) for wanted in (earlier, later))
+    assert [wait_verdicts(goal, instance)["db"].result for goal in goals] == (
+        results or ["rolling"] * 2
+    )
 
 
 @pytest.mark.parametrize("engine_ahead", [-3600, 0, 3600])
@@ -147,8 +151,8 @@ def test_the_engines_clock_does_not_decide_on_a_static_roles_request(engine_ahea
 def test_a_field_that_stays_is_not_freed_with_the_others():
     second = Version(2, created(2))
     verdicts = {
-        ("x", "password"): Verdict(Result.DONE, "", frees="v1"),
-        ("x", "user"): Verdict(Result.DONE, ""),
+        ("x", "password"): WaitVerdict(WaitResult.DONE, "", revocable_value_text="v1"),
+        ("x", "user"): WaitVerdict(WaitResult.DONE, ""),
     }
-    (line,) = conclusion(Goal(str(PATH), second, second, True), verdicts)
+    (line,) = closing_lines(WaitGoal(str(PATH), second, second, True), verdicts)
     assert "only the fields that have changed" in line

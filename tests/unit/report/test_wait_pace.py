@@ -4,27 +4,29 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.cli.wait.follow import PERIOD, SHORT_FOR, SHORT_PERIOD, follow
-from bridge.report.vault_status.verdict import Result, Verdict
+from bridge.cli.wait.follow import PERIOD, SHORT_FOR, SHORT_PERIOD, poll_until_final
+from bridge.report.vault_status.verdict import WaitResult, WaitVerdict
 
 
 def test_an_answer_that_does_not_come_is_polled_at_the_usual_pace():
     slept = []
-    verdicts = {("", ""): Verdict(Result.UNCONFIRMED, "no answer yet", is_imminent=True)}
-    follow(
+    verdicts = {("", ""): WaitVerdict(WaitResult.UNCONFIRMED, "no answer yet", is_imminent=True)}
+    poll_until_final(
         lambda: verdicts, SHORT_FOR + 3 * PERIOD, lambda _: None, lambda: sum(slept), slept.append
     )
     assert slept == [SHORT_PERIOD] * int(SHORT_FOR / SHORT_PERIOD) + [PERIOD] * 3
 
 
-@pytest.mark.parametrize("result", [Result.FAILED, Result.HELD])
+@pytest.mark.parametrize("result", [WaitResult.FAILED, WaitResult.HELD])
 def test_the_last_verdict_is_left_to_the_conclusion(result):
     shown, slept = [], []
 
     def poll():
         return {
-            ("", ""): Verdict(result, "last") if slept else Verdict(Result.UNCONFIRMED, "first")
+            ("", ""): WaitVerdict(result, "last")
+            if slept
+            else WaitVerdict(WaitResult.UNCONFIRMED, "first")
         }
 
-    verdicts = follow(poll, 60, shown.append, lambda: sum(slept), slept.append)
+    verdicts = poll_until_final(poll, 60, shown.append, lambda: sum(slept), slept.append)
     assert (shown, verdicts["", ""].message) == (["first"], "last")

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.report.vault_status.documents import Heartbeat, Index
-from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, Instance, judge
+from bridge.report.vault_status.documents import HeartbeatDocument, Index
+from bridge.report.vault_status.projection import build_status_documents
+from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     desired_of,
     document,
     plan_of,
@@ -20,9 +20,13 @@ from tests.support.builders import (
 )
 
 DESIRED = desired_of("api")
-BAKED, RETIRED = {GOOD: BORN}, {GOOD: BORN, UNUSED: BORN}
-FAILED = {aside_label("id-api"): Quarantine(By.FAILURE, BORN, "exit 3").write()}
-BEAT = Heartbeat(
+BAKED, RETIRED = {GOOD: PATH_CREATED}, {GOOD: PATH_CREATED, UNUSED: PATH_CREATED}
+FAILED = {
+    quarantine_label_name("id-api"): Quarantine(
+        QuarantineCause.FAILURE, PATH_CREATED, "exit 3"
+    ).write()
+}
+BEAT = HeartbeatDocument(
     state="Running",
     message="",
     host="h",
@@ -42,12 +46,12 @@ def swarm(*labels, on=2, current=None, tasks=None):
 
 
 def status_of(world, desired=DESIRED):
-    return project(desired, world, plan_of(desired, world)).documents["secrets/db"]
+    return build_status_documents(desired, world, plan_of(desired, world)).documents["secrets/db"]
 
 
 def verdict_of(status, wanted, current, **goal):
     index = Index({str(PATH): ("db",)}, (), {})
-    instance = Instance(
+    instance = InstanceDocuments(
         folder="f",
         heartbeat=BEAT,
         age=0.0,
@@ -56,4 +60,4 @@ def verdict_of(status, wanted, current, **goal):
         secrets={"db": status},
         now=NOW,
     )
-    return judge(Goal(str(PATH), wanted, current, True, **goal), instance)["db"]
+    return wait_verdicts(WaitGoal(str(PATH), wanted, current, True, **goal), instance)["db"]

@@ -28,7 +28,7 @@ def clock() -> _Clock:
 
 @pytest.fixture
 def cancellation(clock: _Clock, monkeypatch: pytest.MonkeyPatch) -> Cancellation:
-    monkeypatch.setattr(module, "TICK", 0.01)
+    monkeypatch.setattr(module, "LEASE_CHECK_INTERVAL", 0.01)
     return Cancellation(clock=clock)
 
 
@@ -67,7 +67,7 @@ def test_hung_read_is_abandoned(cancellation: Cancellation) -> None:
         _cancel_when(begun, cancellation)
         with pytest.raises(Cancelled):
             cancellation.run(call)
-    assert not cancellation.unfinished
+    assert not cancellation.has_abandoned_write
 
 
 def test_nothing_is_begun_after_a_stop(cancellation: Cancellation) -> None:
@@ -77,7 +77,7 @@ def test_nothing_is_begun_after_a_stop(cancellation: Cancellation) -> None:
             cancellation.run(lambda: pytest.fail("it was begun"), write=write)
     with pytest.raises(Cancelled):
         cancellation.sleep(60)
-    assert not cancellation.unfinished
+    assert not cancellation.has_abandoned_write
 
 
 def test_stop_interrupts_sleep(cancellation: Cancellation) -> None:
@@ -104,7 +104,7 @@ def test_write_in_flight_is_awaited_after_a_stop(cancellation: Cancellation) -> 
 
     threading.Thread(target=stop, daemon=True).start()
     assert cancellation.run(write, write=True) == "answer"
-    assert not cancellation.unfinished
+    assert not cancellation.has_abandoned_write
 
 
 def test_unanswered_write_is_abandoned_after_the_grace_period(
@@ -121,14 +121,14 @@ def test_unanswered_write_is_abandoned_after_the_grace_period(
         threading.Thread(target=stop, daemon=True).start()
         with pytest.raises(Cancelled):
             cancellation.run(call, write=True)
-    assert cancellation.unfinished
+    assert cancellation.has_abandoned_write
 
 
 def test_block_with_a_grace_period_continues_after_a_stop(
     cancellation: Cancellation, clock: _Clock
 ) -> None:
     """An issued credential must still reach its Docker secret."""
-    with cancellation.whole():
+    with cancellation.with_grace_period():
         cancellation.cancel()
         clock.now += 4
         assert cancellation.run(lambda: 1) == 1
@@ -137,7 +137,7 @@ def test_block_with_a_grace_period_continues_after_a_stop(
         with pytest.raises(Cancelled):
             cancellation.run(lambda: 3)
     clock.now += 1000
-    with pytest.raises(Cancelled), cancellation.whole():
+    with pytest.raises(Cancelled), cancellation.with_grace_period():
         pytest.fail("it was begun")
     with cancellation.grace(2):  # the lease is released after everything else
         assert cancellation.run(lambda: 4) == 4
@@ -147,7 +147,7 @@ def test_block_with_a_grace_period_continues_after_a_stop(
 
 def test_lost_lease_cancels_only_the_work_that_depends_on_it(cancellation: Cancellation) -> None:
     lost = threading.Event()
-    work = cancellation.also(lost.is_set)
+    work = cancellation.with_condition(lost.is_set)
     with _hanging() as (call, begun):
 
         def lose() -> None:
@@ -161,7 +161,7 @@ def test_lost_lease_cancels_only_the_work_that_depends_on_it(cancellation: Cance
 
 
 def test_stop_reaches_derived_cancellations(cancellation: Cancellation) -> None:
-    work = cancellation.also(lambda: False)
+    work = cancellation.with_condition(lambda: False)
     cancellation.cancel()
     with pytest.raises(Cancelled):
         work.run(lambda: 1)
@@ -169,9 +169,9 @@ def test_stop_reaches_derived_cancellations(cancellation: Cancellation) -> None:
 
 def test_hasty_cancellation_does_not_wait_for_a_write(cancellation: Cancellation) -> None:
     """A heartbeat that takes effect late does no harm."""
-    hasty = cancellation.also(lambda: False, hasty=True)
+    hasty = cancellation.with_condition(lambda: False, hasty=True)
     with _hanging() as (call, begun):
         _cancel_when(begun, cancellation)
         with pytest.raises(Cancelled):
             hasty.run(call, write=True)
-    assert not cancellation.unfinished
+    assert not cancellation.has_abandoned_write

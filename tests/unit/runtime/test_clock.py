@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.runtime.clock import LEAST_STEP, Clock
+from bridge.runtime.clock import MIN_CLOCK_STEP, Clock
 
 HOURS = 3600.0
 
@@ -29,16 +29,16 @@ def test_a_step_changes_nothing_before_it_is_followed(hours: float) -> None:
     times.wall += hours * HOURS
     times.pass_by(10.0)
     assert times.clock() - before == pytest.approx(10.0)
-    assert times.clock.follow() == pytest.approx(hours * HOURS)
+    assert times.clock.resynchronize() == pytest.approx(hours * HOURS)
     assert times.clock() == pytest.approx(times.wall)
-    assert times.clock.follow() == 0.0
+    assert times.clock.resynchronize() == 0.0
 
 
 def test_elapsed_time_is_not_a_step() -> None:
     times = _Times()
     for seconds in (0.1, 100.0, 1e6):
         times.pass_by(seconds)
-        assert times.clock.follow() == 0.0
+        assert times.clock.resynchronize() == 0.0
         assert times.clock() == pytest.approx(times.wall)
 
 
@@ -46,10 +46,10 @@ def test_small_steps_accumulate_until_they_count() -> None:
     times = _Times()
     steps = []
     for _ in range(10):
-        times.wall += LEAST_STEP / 5
-        steps.append(times.clock.follow())
-    assert sum(steps) == pytest.approx(LEAST_STEP * 2, abs=LEAST_STEP)
-    assert times.clock() == pytest.approx(times.wall, abs=LEAST_STEP)
+        times.wall += MIN_CLOCK_STEP / 5
+        steps.append(times.clock.resynchronize())
+    assert sum(steps) == pytest.approx(MIN_CLOCK_STEP * 2, abs=MIN_CLOCK_STEP)
+    assert times.clock() == pytest.approx(times.wall, abs=MIN_CLOCK_STEP)
 
 
 def test_a_process_that_is_stopped_between_two_readings_sees_no_step() -> None:
@@ -65,4 +65,4 @@ def test_a_process_that_is_stopped_between_two_readings_sees_no_step() -> None:
     clock = Clock(wall, lambda: times.boot)
     assert clock() == pytest.approx(times.wall)
     stops.append(90.0)
-    assert clock.follow() == 0.0
+    assert clock.resynchronize() == 0.0

@@ -12,13 +12,15 @@ import pytest
 
 from bridge.errors import BridgeError
 from bridge.model.configuration.settings import DockerSettings, TokenFile, VaultSettings
-from bridge.runtime.counters import ENGINE, VAULT, Counters, Ending
+from bridge.runtime.counters import ENGINE, VAULT, Counters, RequestOutcome
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault.http import Answer, Http, RateLimit
 from tests.support.fakes import FakeEngine
 
 
-def _counted(counters: Counters[Ending], act: Callable[[], object]) -> Mapping[Ending, int]:
+def _counted(
+    counters: Counters[RequestOutcome], act: Callable[[], object]
+) -> Mapping[RequestOutcome, int]:
     """Return the non-zero counts that an action adds."""
     before = counters.counts()
     with suppress(BridgeError, Answer):
@@ -55,29 +57,31 @@ def vault() -> Iterator[Http]:
 @pytest.mark.parametrize(
     ("status", "ending"),
     [
-        ("200", Ending.DONE),
-        ("403", Ending.REFUSED),
-        ("404", Ending.REFUSED),
-        ("429", Ending.UNAVAILABLE),
-        ("503", Ending.UNAVAILABLE),
+        ("200", RequestOutcome.DONE),
+        ("403", RequestOutcome.REFUSED),
+        ("404", RequestOutcome.REFUSED),
+        ("429", RequestOutcome.UNAVAILABLE),
+        ("503", RequestOutcome.UNAVAILABLE),
     ],
 )
-def test_vault_request_is_counted_by_status(vault: Http, status: str, ending: Ending) -> None:
+def test_vault_request_is_counted_by_status(
+    vault: Http, status: str, ending: RequestOutcome
+) -> None:
     assert _counted(VAULT, lambda: vault.get(status, "t")) == {ending: 1}
 
 
 def test_unreachable_vault_is_counted_as_no_answer() -> None:
     away = VaultSettings(address="http://127.0.0.1:1", auth=TokenFile("t"))
     gone = Http(away, RateLimit(1000.0, lambda: 0.0))
-    assert _counted(VAULT, lambda: gone.get("200", "t")) == {Ending.NO_ANSWER: 1}
+    assert _counted(VAULT, lambda: gone.get("200", "t")) == {RequestOutcome.NO_ANSWER: 1}
 
 
 def test_engine_requests_are_counted(tmp_path: Path) -> None:
     """The first request asks for the API version, so it is the one that fails in an outage."""
     engine = FakeEngine(tmp_path)
     with closing(Swarm(DockerSettings(engine.address))) as swarm:
-        assert _counted(ENGINE, swarm.info) == {Ending.DONE: 2}
-        assert _counted(ENGINE, swarm.info) == {Ending.DONE: 1}
+        assert _counted(ENGINE, swarm.info) == {RequestOutcome.DONE: 2}
+        assert _counted(ENGINE, swarm.info) == {RequestOutcome.DONE: 1}
     engine.close()
     with closing(Swarm(DockerSettings(engine.address))) as swarm:
-        assert _counted(ENGINE, swarm.info) == {Ending.NO_ANSWER: 1}
+        assert _counted(ENGINE, swarm.info) == {RequestOutcome.NO_ANSWER: 1}

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.errors import Cancelled
-from bridge.model.cycle.actions import Tend, TendGeneration
+from bridge.model.cycle.actions import CredentialStep, TendGeneration
 from bridge.model.reasons import Reason
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import background
@@ -20,17 +20,20 @@ RENEW = TendGeneration(
     secret="db",
     secret_id="1",
     docker_name="db_v1",
-    step=Tend.RENEW_LEASE,
+    step=CredentialStep.RENEW_LEASE,
     reason=Reason.LEASE_KEPT,
     why="",
 )
-SHORTEN, ROTATE = replace(RENEW, step=Tend.SHORTEN), replace(RENEW, step=Tend.ROTATE)
+SHORTEN, ROTATE = (
+    replace(RENEW, step=CredentialStep.SHORTEN),
+    replace(RENEW, step=CredentialStep.ROTATE),
+)
 
 
 @pytest.fixture
 def answer(monkeypatch):
-    monkeypatch.setattr(background, "FOREGROUND", 0)
-    monkeypatch.setattr(background, "RENEW_AGAIN", 0)
+    monkeypatch.setattr(background, "FOREGROUND_WAIT_SECONDS", 0)
+    monkeypatch.setattr(background, "MIN_RENEWAL_RETRY_SECONDS", 0)
     event = threading.Event()
     yield event
     event.set()
@@ -66,7 +69,7 @@ def test_the_leaders_lease_is_kept_while_an_irreversible_write_may_land(answer, 
     writes = background.BackgroundWrites(Mock(), cancellation)
     with writes.enabled(lambda: None), pytest.raises(background.StillRunning):
         writes.run(running, answer.wait, str)
-    assert cancellation.unfinished == kept
+    assert cancellation.has_abandoned_write == kept
 
 
 def test_a_rotation_from_before_a_change_of_leader_still_blocks(answer):
@@ -74,7 +77,7 @@ def test_a_rotation_from_before_a_change_of_leader_still_blocks(answer):
     with writes.enabled(woken.set):
         with pytest.raises(background.StillRunning):
             writes.run(ROTATE, answer.wait, str)
-        writes.forget()
+        writes.drop_results()
         assert writes.blocks(ROTATE)
         answer.set()
         assert woken.wait(60)
@@ -92,7 +95,7 @@ def test_a_write_is_not_sent_if_leadership_is_lost_during_its_login(answer, tmp_
                 writes.run(SHORTEN, partial(writes.session.leases.shorten, "a/1", 1), str)
             answer.set()
             assert woken.wait(60)
-            assert server.asked("sys/leases") == []
+            assert server.requests_to("sys/leases") == []
             [(_, finish)] = writes.finished()
             with pytest.raises(Cancelled):
                 finish()

@@ -18,7 +18,7 @@ from bridge.servers.database_login import log_in
 from bridge.servers.swarm import Swarm
 from bridge.servers.swarm.connection import Connection
 from bridge.servers.vault.answers import HttpError
-from bridge.sidecar.progress import DeployFailed, waiting_for
+from bridge.sidecar.progress import DeployFailed, why_not_converged
 
 VALUE = "Hunter2  and more"
 TEMPLATE_ERROR = 'template: expansion:1: function "Hunter2" not defined'
@@ -65,7 +65,7 @@ def test_task_error_in_a_deploy_is_masked():
     service = {"Spec": {"Name": "api"}, "UpdateStatus": {"State": "paused"}}
     task = {"ID": "t", "Status": {"State": "failed", "Err": TEMPLATE_ERROR}}
     with pytest.raises(DeployFailed, match="an unknown function") as raised:
-        waiting_for(service, [task], ())
+        why_not_converged(service, [task], ())
     assert "Hunter2" not in str(raised.value)
 
 

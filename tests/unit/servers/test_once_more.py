@@ -10,15 +10,15 @@ from bridge.model.cycle.actions import Action, Annotate, RemoveSecret
 from bridge.model.cycle.memory import Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.versions.labels import labels_of
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from tests.support.builders import PATH, identity
 from tests.support.fakes import Clock, FakeSwarm, FakeVault
 
-QUARANTINED = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "why").write()}
+QUARANTINED = {"vault-bridge.aside": Quarantine(QuarantineCause.OPERATOR, "t", "why").write()}
 
 
 def applied(swarm: FakeSwarm, clock: Clock, action: Action) -> Result:
@@ -28,7 +28,7 @@ def applied(swarm: FakeSwarm, clock: Clock, action: Action) -> Result:
         cast("Vault", FakeVault(clock)),
         client,
         instance="default",
-        look=lambda: look_at_swarm(client, "default", clock()),
+        look=lambda: read_swarm_view(client, "default", clock()),
         fence=lambda: True,
     )
     (outcome,) = applier.apply(Plan(chains=((action,),), holds=(), conditions=()), lambda: False)

@@ -29,7 +29,7 @@ def test_a_read_costs_less_than_one_of_hvac(tmp_path: Path) -> None:
         client = hvac.Client(url=stub.address, token="t")
         # The cost of hvac's search for proxies depends on the environment and on Python's version.
         client.session.trust_env = False
-        with closing(Vault(settings).beside(Cancellation().in_place())) as vault:
+        with closing(Vault(settings).for_thread(Cancellation().for_background_thread())) as vault:
 
             def ours() -> object:
                 return vault.kv.metadata(KvPath("", MOUNT, path))

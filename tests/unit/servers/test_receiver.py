@@ -17,7 +17,7 @@ from apprise.manager_plugins import NotificationManager
 from bridge.errors import NotDelivered
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.runtime import logs
-from bridge.servers.receiver import SCHEMES, doubts, send, service_of
+from bridge.servers.receiver import SCHEMES, apprise_service_for, send, url_warnings
 from tests.support.inbox import HangingInbox, MailInbox, WebInbox
 from tests.support.lab import ROOT
 
@@ -137,7 +137,7 @@ def test_an_invalid_or_forbidden_url_is_refused(
         pytest.fail(f"a connection to {address} was attempted")
 
     monkeypatch.setattr("socket.socket.connect", connect)
-    for call in (doubts, lambda receiver: send(receiver, MESSAGE)):
+    for call in (url_warnings, lambda receiver: send(receiver, MESSAGE)):
         with pytest.raises(NotDelivered, match=why) as refused:
             call(at(url))
         assert CANARY not in "".join(traceback.format_exception(refused.value))
@@ -157,18 +157,18 @@ def test_schemes_and_hosts_restrict_the_url(web: WebInbox, at: At, tmp_path: Pat
     assert len(web.got) == 1
     mailto = at("mailto://user:x@example.net?smtp=127.0.0.1&to=a@example.net").url_file
     with pytest.raises(NotDelivered, match="none of `hosts`"):
-        service_of(Receiver(url_file=mailto, hosts=("*example.net",)))
+        apprise_service_for(Receiver(url_file=mailto, hosts=("*example.net",)))
     with pytest.raises(NotDelivered, match="cannot be read: No such file"):
         send(Receiver(url_file=str(tmp_path / "none")), MESSAGE)
 
 
 def test_insecure_urls_give_warnings(at: At) -> None:
-    assert doubts(at("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ")) == ()
-    assert doubts(at("jsons://127.0.0.1/x")) == ()
-    assert doubts(at("json://127.0.0.1/x")) == ()
-    (plain,) = doubts(at(f"json://10.0.0.1/{CANARY}"))
+    assert url_warnings(at("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ")) == ()
+    assert url_warnings(at("jsons://127.0.0.1/x")) == ()
+    assert url_warnings(at("json://127.0.0.1/x")) == ()
+    (plain,) = url_warnings(at(f"json://10.0.0.1/{CANARY}"))
     assert plain == "json:// crosses the network in clear text"
-    (unverified,) = doubts(at(f"jsons://127.0.0.1/{CANARY}?verify=no"))
+    (unverified,) = url_warnings(at(f"jsons://127.0.0.1/{CANARY}?verify=no"))
     assert "verify=no" in unverified
 
 
@@ -177,7 +177,7 @@ def test_the_urls_of_the_how_to_are_understood(at: At) -> None:
     urls = [
         url for block in re.findall(r"```text\n(.*?)```", page, re.DOTALL) for url in block.split()
     ]
-    assert [service_of(at(url)).schema for url in urls] == [
+    assert [apprise_service_for(at(url)).schema for url in urls] == [
         "slack",
         "workflow",
         "mailtos",
@@ -188,6 +188,6 @@ def test_the_urls_of_the_how_to_are_understood(at: At) -> None:
 
 
 def test_apprise_knows_all_default_schemes(at: At) -> None:
-    service_of(at("json://127.0.0.1/x"))
+    apprise_service_for(at("json://127.0.0.1/x"))
     manager: Any = NotificationManager
     assert set(SCHEMES) <= set(manager().schemas())

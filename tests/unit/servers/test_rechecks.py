@@ -9,7 +9,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason
 from bridge.model.versions.labels import RETIRING
 from bridge.servers import rechecks
@@ -28,8 +28,8 @@ class Scene:
         self.rechecks = rechecks.Rechecks(self.clock)
         self.answers: list[str | VaultRefused] = []
         self.worked_before: list[bool] = []
-        (self.version,) = leased_world([generation_secret(1)]).swarm.mirrors
-        self.rechecks.keep("db", self.version.identity, {"password": "c4n4ry"}, PRECHECK)
+        (self.version,) = leased_world([generation_secret(1)]).swarm.versions
+        self.rechecks.remember_login("db", self.version.identity, {"password": "c4n4ry"}, PRECHECK)
 
     def log_in(self, _precheck, _fields, *, worked_before):
         self.worked_before.append(worked_before)
@@ -83,7 +83,7 @@ def test_another_database_counts_only_after_it_has_accepted_the_login(scene: Sce
 def test_the_login_of_a_retiring_generation_is_dropped(scene: Scene) -> None:
     valid = scene.version
     retiring = generation_secret(1, labels={RETIRING: "2027-01-01T00:00:00Z"})
-    (scene.version,) = leased_world([retiring]).swarm.mirrors
+    (scene.version,) = leased_world([retiring]).swarm.versions
     scene.refusals_after(60)
     scene.version = valid
     scene.refusals_after(60)
@@ -95,15 +95,15 @@ def test_a_login_is_unchecked_while_tries_prove_nothing(scene: Scene) -> None:
     assert scene.rechecks.unchecked([scene.version]) == {}
     scene.answers = [UNREACHABLE, "", "denied"]
     scene.refusals_after(60)
-    assert scene.rechecks.unchecked([scene.version]) == {"db": Unchecked.INCONCLUSIVE}
+    assert scene.rechecks.unchecked([scene.version]) == {"db": UncheckedCause.INCONCLUSIVE}
     scene.refusals_after(60)
     assert scene.rechecks.unchecked([scene.version]) == {}
     scene.refusals_after(60, replace(PRECHECK, host="typo"))
-    assert scene.rechecks.unchecked([scene.version]) == {"db": Unchecked.INCONCLUSIVE}
+    assert scene.rechecks.unchecked([scene.version]) == {"db": UncheckedCause.INCONCLUSIVE}
 
 
 def test_another_process_has_no_password(scene: Scene) -> None:
     restarted = rechecks.Rechecks()
-    assert restarted.unchecked([scene.version]) == {"db": Unchecked.NO_BRIDGE}
+    assert restarted.unchecked([scene.version]) == {"db": UncheckedCause.NO_BRIDGE}
     restarted.keeps_running = True
-    assert restarted.unchecked([scene.version]) == {"db": Unchecked.NO_PASSWORD}
+    assert restarted.unchecked([scene.version]) == {"db": UncheckedCause.NO_PASSWORD}

@@ -11,7 +11,7 @@ import pytest
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reporting.findings import Level
 from bridge.model.versions.documents import NEVER_ROTATED
-from bridge.servers.vault.static import Statics
+from bridge.servers.vault.static import StaticRoleClient
 from bridge.sources.database.kind import check_revocation
 from bridge.sources.static.kind import check_static
 from bridge.sources.static.source import StaticRoles
@@ -21,7 +21,7 @@ ALONE = StaticRoles("", "database", ("a",))
 
 
 def statics(**data):
-    return Statics(SimpleNamespace(read=lambda *_, **__: {"data": data}))
+    return StaticRoleClient(SimpleNamespace(read=lambda *_, **__: {"data": data}))
 
 
 def test_the_password_of_a_role_that_was_never_rotated_is_not_mirrored():

@@ -16,7 +16,7 @@ from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import ROLL, labels_of
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from tests.support.builders import PATH, desired_of, document, identity
@@ -61,7 +61,7 @@ class _Scene:
     @property
     def _view(self) -> World:
         now = self.clock()
-        swarm = look_at_swarm(cast("Swarm", self.fake), "default", now)
+        swarm = read_swarm_view(cast("Swarm", self.fake), "default", now)
         return World(VaultView(as_of=now, paths={PATH: document(2)}), swarm)
 
     def apply(self) -> list[Result]:

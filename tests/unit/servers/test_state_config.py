@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from bridge.model.versions.names import state_config_name
-from bridge.servers.label_writes import amend_state, write_refusals, write_state
+from bridge.servers.label_writes import update_existing_state, write_refusals, write_state
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
 
@@ -28,8 +28,8 @@ def test_a_label_is_replaced_only_if_unchanged_since_it_was_read(
 
 def test_no_write_of_the_bridge_creates_a_state_config_that_was_removed() -> None:
     swarm = cast("Swarm", FakeSwarm(Clock()))
-    assert not amend_state(swarm, "default", {"wish": "new"}, {})
+    assert not update_existing_state(swarm, "default", {"wish": "new"}, {})
     write_refusals(swarm, "default", {"db": None}, {})
     assert swarm.config(state_config_name("default")) is None
     write_state(swarm, "default", {}, {})
-    assert amend_state(swarm, "default", {"wish": "new"}, {})
+    assert update_existing_state(swarm, "default", {"wish": "new"}, {})

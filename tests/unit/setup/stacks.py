@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.config.yaml_file import Source
+from bridge.config.yaml_file import YamlDocument
 from bridge.setup.stack_file import Stack
 
 
@@ -10,5 +10,5 @@ def stack_of(**names):
     secrets = {key: {"external": True, "name": name} for key, name in names.items()}
     stack = Stack()
     data = {"services": {"web": {"secrets": list(names)}}, "secrets": secrets}
-    stack.add(data, Source(file="f").problem, {})
+    stack.add(data, YamlDocument(file="f").problem, {})
     return stack

@@ -14,10 +14,16 @@ from hypothesis import strategies as st
 from bridge.config import Configuration, load
 from bridge.model.configuration.desired import Format
 from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
-from bridge.setup.first_config import PROXY, Answers, FirstSecret, config_text, scalar
-from bridge.setup.stack import docker_secrets, secret_commands, stack, template
-from bridge.sidecar.guarding import guarded
-from bridge.sidecar.publishing import PORT, published
+from bridge.setup.first_config import (
+    PROXY_ADDRESS,
+    Answers,
+    InitialSecret,
+    config_text,
+    yaml_scalar,
+)
+from bridge.setup.stack import docker_secrets, documented_stack_text, secret_commands, stack_text
+from bridge.sidecar.guarding import stack_with_guard
+from bridge.sidecar.publishing import PORT, stack_with_status_service
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 
@@ -36,7 +42,7 @@ def test_few_answers_make_a_configuration_for_the_stack(tmp_path: Path) -> None:
     assert vault.address == ADDRESS
     assert vault.auth == AppRole("/run/secrets/role_id", "/run/secrets/secret_id")
     assert (vault.namespace, vault.ca_file, vault.custody) == ("", "", None)
-    assert configuration.settings.docker.host == PROXY
+    assert configuration.settings.docker.host == PROXY_ADDRESS
     assert configuration.desired.instance == "default"
     assert configuration.desired.secrets == ()
     (warning,) = configuration.warnings
@@ -55,11 +61,11 @@ def test_configuration_contains_every_answer(tmp_path: Path) -> None:
         docker_host="unix:///run/docker.sock",
         mount="kv/apps",
         secrets=(
-            FirstSecret("db", "shop/db", "password", ("shop_api", "shop_worker")),
-            FirstSecret("conf", "shop/conf"),
+            InitialSecret("db", "shop/db", "password", ("shop_api", "shop_worker")),
+            InitialSecret("conf", "shop/conf"),
         ),
         database_mount="pg",
-        databases=(FirstSecret("dsn", "shop", services=("shop_api",)),),
+        databases=(InitialSecret("dsn", "shop", services=("shop_api",)),),
     )
     vault = configuration.settings.vault
     assert (vault.namespace, vault.ca_file) == ("team-a", "/here/ca.pem")
@@ -92,32 +98,32 @@ def test_each_method_of_login_has_its_files(tmp_path: Path, method: str, auth: o
 
 @given(st.text(min_size=1))
 def test_any_text_is_read_as_it_was_given(text: str) -> None:
-    assert yaml.safe_load(f"{{a: {scalar(text)}, b: 1}}") == {"a": text, "b": 1}
-    assert yaml.safe_load(f"a: {scalar(text)}   # why\n") == {"a": text}
+    assert yaml.safe_load(f"{{a: {yaml_scalar(text)}, b: 1}}") == {"a": text, "b": 1}
+    assert yaml.safe_load(f"a: {yaml_scalar(text)}   # why\n") == {"a": text}
 
 
 @pytest.mark.parametrize("text", ["https://vault:8200", "shop/db", "./bridge.yaml", "db_password"])
 def test_plain_text_is_not_quoted(text: str) -> None:
-    assert scalar(text) == text
+    assert yaml_scalar(text) == text
 
 
 @pytest.mark.parametrize(
     ("text", "secret"),
     [
-        ("db=shop/db", FirstSecret("db", "shop/db")),
-        ("db=shop/db:pass", FirstSecret("db", "shop/db", "pass")),
-        ("db=shop/db:pass@api", FirstSecret("db", "shop/db", "pass", ("api",))),
-        (" db = shop/db @ api, worker,", FirstSecret("db", "shop/db", "", ("api", "worker"))),
+        ("db=shop/db", InitialSecret("db", "shop/db")),
+        ("db=shop/db:pass", InitialSecret("db", "shop/db", "pass")),
+        ("db=shop/db:pass@api", InitialSecret("db", "shop/db", "pass", ("api",))),
+        (" db = shop/db @ api, worker,", InitialSecret("db", "shop/db", "", ("api", "worker"))),
     ],
 )
-def test_a_secret_is_read_from_one_word(text: str, secret: FirstSecret) -> None:
-    assert FirstSecret.read(text) == secret
+def test_a_secret_is_read_from_one_word(text: str, secret: InitialSecret) -> None:
+    assert InitialSecret.read(text) == secret
 
 
 @pytest.mark.parametrize("text", ["", "db", "=shop/db", "db=", "db=:field"])
 def test_malformed_secret_is_refused_with_the_expected_form(text: str) -> None:
     with pytest.raises(ValueError, match="NAME=PLACE"):
-        FirstSecret.read(text)
+        InitialSecret.read(text)
 
 
 # --- the stack ------------------------------------------------------------------------------------
@@ -134,32 +140,32 @@ def _targets(text: str) -> dict[str, str]:
 
 
 def test_the_usual_answers_are_the_documented_stack() -> None:
-    assert stack(BASE) == template()
+    assert stack_text(BASE) == documented_stack_text()
 
 
 @pytest.mark.parametrize("port", [None, 8443])
 def test_a_stack_that_moves_to_the_guard_equals_a_new_one(port: int | None) -> None:
-    moved = guarded(stack(BASE, port=port))
+    moved = stack_with_guard(stack_text(BASE, port=port))
     assert moved
-    assert yaml.safe_load(moved) == yaml.safe_load(stack(BASE, guard=True, port=port))
+    assert yaml.safe_load(moved) == yaml.safe_load(stack_text(BASE, guard=True, port=port))
 
 
 @pytest.mark.parametrize("guard", [False, True])
 def test_a_stack_that_is_published_later_equals_a_new_one(guard: bool) -> None:
-    later = published(stack(BASE, guard=guard), 8443)
-    assert yaml.safe_load(later) == yaml.safe_load(stack(BASE, guard=guard, port=8443))
+    later = stack_with_status_service(stack_text(BASE, guard=guard), 8443)
+    assert yaml.safe_load(later) == yaml.safe_load(stack_text(BASE, guard=guard, port=8443))
 
 
 def test_a_stack_with_the_guard_asks_for_haproxy_only_to_publish() -> None:
-    assert "haproxy" not in stack(BASE, guard=True).lower()
-    services = yaml.safe_load(stack(BASE, guard=True, port=8443))["services"]
+    assert "haproxy" not in stack_text(BASE, guard=True).lower()
+    services = yaml.safe_load(stack_text(BASE, guard=True, port=8443))["services"]
     assert services["status"]["ports"] == [{"published": 8443, "target": PORT, "mode": "host"}]
 
 
 def test_the_stack_has_the_secrets_that_the_configuration_reads(tmp_path: Path) -> None:
     for method, files in (("approle", 2), ("token", 1), ("jwt", 1), ("cert", 2)):
         answers = replace(BASE, method=method)
-        targets = _targets(stack(answers, "blue_"))
+        targets = _targets(stack_text(answers, "blue_"))
         assert len(targets) == files + 1
         assert sorted(targets.values()) == sorted(docker_secrets(answers, "blue_").values())
         text = config_text(answers)
@@ -180,12 +186,12 @@ def test_the_login_is_read_from_the_role_of_the_instance() -> None:
 
 
 def test_without_a_private_ca_there_is_no_secret_for_it() -> None:
-    assert set(_targets(stack(replace(BASE, ca="")))) == {"role_id", "secret_id"}
+    assert set(_targets(stack_text(replace(BASE, ca="")))) == {"role_id", "secret_id"}
 
 
 def test_the_configs_of_two_instances_have_names_of_their_own() -> None:
     one, other = (
-        yaml.safe_load(stack(replace(BASE, instance=instance), config="my.yaml"))["configs"]
+        yaml.safe_load(stack_text(replace(BASE, instance=instance), config="my.yaml"))["configs"]
         for instance in ("default", "blue")
     )
     assert one["bridge"]["file"] == other["bridge"]["file"] == "./my.yaml"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.errors import Problem
+from bridge.errors import ConfigProblem
 from bridge.model.stored.docker_secret import SECRET
-from bridge.model.swarm.service import STACK, Reference
+from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import INSTANCE
 from bridge.setup.from_compose import convert
 from bridge.setup.from_swarm import running_stack
@@ -21,7 +21,7 @@ def service(name, *secrets, image="app", **file):
     ]
     return {
         "Name": name,
-        "Labels": {STACK: name.split("_")[0]} if "_" in name else None,
+        "Labels": {STACK_LABEL: name.split("_")[0]} if "_" in name else None,
         "TaskTemplate": {"ContainerSpec": {"Image": image, "Secrets": references}},
     }
 
@@ -43,7 +43,7 @@ def test_the_entry_is_that_from_a_file(name):
     file = {"source": "pw", "target": "file0", "uid": "7", "mode": "0400"}
     secrets = {"pw": {"external": "true", "name": name}}
     compose = {"services": {"api": {"secrets": [file]}}, "secrets": secrets}
-    stack.add(compose, lambda _, message: Problem("", 0, "", message), {})
+    stack.add(compose, lambda _, message: ConfigProblem("", 0, "", message), {})
     from_file = convert(stack, "kv", "{stack}/{name}", "password")
     assert converted(service("shop_api", name, uid="7", mode=0o400)).secrets == from_file.secrets
 
@@ -79,7 +79,7 @@ def test_servers_pairs_and_a_stacks_file_are_warned_of():
         service("pg", "pw", image="postgres:16@sha256:00"),
         service("cache", "pw", image="redis:7"),
         service("web", "site_crt_v2", "site_key_v1"),
-        pw={"Labels": {STACK: "shop"}, "Templating": {"Name": "golang"}},
+        pw={"Labels": {STACK_LABEL: "shop"}, "Templating": {"Name": "golang"}},
     )
     assert {note.file for note in result.notes} == {"pg", "cache", "web", "pw"}
     assert result.secrets["pw"]["template_driver"] == "golang"

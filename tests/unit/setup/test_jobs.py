@@ -35,4 +35,7 @@ def test_convert_gives_no_job_a_key_of_its_own(tmp_path):
     result = CliRunner().invoke(cli, arguments)
     assert result.exit_code == 0, result.output
     (tmp_path / "shop.yaml").write_text(result.stdout)
-    assert load(str(tmp_path / "bridge.yaml"), {}).desired.rollout.own_scaling("shop_s") is None
+    assert (
+        load(str(tmp_path / "bridge.yaml"), {}).desired.rollout.scale_to_zero_override("shop_s")
+        is None
+    )

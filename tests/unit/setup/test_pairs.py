@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.errors import Problem
+from bridge.errors import ConfigProblem
 from bridge.setup.from_compose import convert
 from bridge.setup.stack_file import Stack
 
@@ -21,6 +21,6 @@ def test_a_pair_is_named_once(targets, warnings):
     secrets = {key: {"external": True} for key in targets}
     stack = Stack()
     compose = {"services": {"web": service, "api": service}, "secrets": secrets}
-    stack.add(compose, lambda _, message: Problem("stack.yml", 0, "", message), {})
+    stack.add(compose, lambda _, message: ConfigProblem("stack.yml", 0, "", message), {})
     notes = convert(stack, "kv", "{name}", "value").notes
     assert sum("`files`" in str(note) for note in notes) == warnings

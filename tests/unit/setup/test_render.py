@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.stored.alias import alias_labels
-from bridge.model.swarm.view import Unread
+from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import DELETION, RETIRED, UNUSED
 from bridge.setup.alias_keys import alias_keys
 from bridge.setup.from_labels import NothingMirrored, chosen_instances, desired_from_labels
@@ -17,17 +17,17 @@ from bridge.setup.render import (
     current_names,
     keys_in_configuration,
     keys_in_files,
-    merged,
-    variables,
+    merge_names,
+    version_variables,
 )
 from bridge.setup.stack_file import Stack
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     desired_of,
-    foreign,
     reference,
     secret_of,
     service_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -39,7 +39,7 @@ def test_name_that_no_variable_can_express_becomes_a_comment() -> None:
     desired = desired_of(secrets=[wanted("db"), wanted("key")])
     secrets = [secret_of(1, docker_name="db-2024"), secret_of(7, name="key")]
     names = current_names(desired, world_of({}, secrets).swarm)
-    assert variables(names).splitlines() == [
+    assert version_variables(names).splitlines() == [
         "# DB_VERSION: only the override file can name db-2024",
         "KEY_VERSION=7",
     ]
@@ -90,7 +90,7 @@ def test_labels_alone_name_no_withheld_version(labels):
 
 
 def test_no_older_version_is_named_while_one_is_unreadable():
-    swarm = world_of({}, [secret_of(1)], unread=(Unread("secret", "id", "db_v2"),)).swarm
+    swarm = world_of({}, [secret_of(1)], unread=(UnparsedObject("secret", "id", "db_v2"),)).swarm
     assert names_from_labels(swarm).absent == ("db",)
 
 
@@ -104,15 +104,15 @@ def test_a_name_that_two_instances_have_is_not_guessed():
     swarm = world_of({}, [secret_of(1), secret_of(2, instance="other")]).swarm
     instances = chosen_instances("", swarm, "host")
     with pytest.raises(AmbiguousKey, match="default and other"):
-        merged({instance: names_from_labels(swarm, instance) for instance in instances})
+        merge_names({instance: names_from_labels(swarm, instance) for instance in instances})
 
 
 def test_a_swarm_without_a_bridge_is_no_success():
     with pytest.raises(NothingMirrored):
-        chosen_instances("", world_of({}, [foreign("db")]).swarm, "host")
+        chosen_instances("", world_of({}, [unmanaged_secret("db")]).swarm, "host")
 
 
-ALIAS = replace(foreign("db-pw"), labels=alias_labels("default", "db", "", "id-db_v1"))
+ALIAS = replace(unmanaged_secret("db-pw"), labels=alias_labels("default", "db", "", "id-db_v1"))
 CONFIGURED = replace(wanted("db"), aliases=(("", "db-pw"),))
 
 
@@ -121,7 +121,7 @@ CONFIGURED = replace(wanted("db"), aliases=(("", "db-pw"),))
     [
         (wanted("db"), [secret_of(1), ALIAS], ["a"]),
         (CONFIGURED, [secret_of(1)], ["a"]),
-        (CONFIGURED, [secret_of(1), foreign("db-pw")], []),
+        (CONFIGURED, [secret_of(1), unmanaged_secret("db-pw")], []),
         (CONFIGURED, [secret_of(1, labels={DELETION: "destroyed"}), secret_of(2), ALIAS], []),
     ],
 )

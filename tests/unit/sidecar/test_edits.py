@@ -9,7 +9,7 @@ import pytest
 from bridge.sidecar.deployment import config_content
 from bridge.sidecar.edits import awaits_adoption, undeployed_edit
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import Origin, digest_of
+from bridge.sidecar.origin import DeployOrigin, digest_of
 from tests.support.builders import wanted
 
 
@@ -25,7 +25,7 @@ def launcher(tmp_path):
 def deployed(launcher, place=None):
     """Return an engine whose stack has the files as they are now."""
     stack_file = digest_of(launcher.stack_file.read_bytes())
-    labels = Origin("files", place or launcher.place, stack_file).labels()
+    labels = DeployOrigin("files", place or launcher.host_and_folder, stack_file).labels()
     services = {launcher.service: {"Spec": {"Labels": labels}}}
     content = config_content(str(launcher.config))
     return Mock(services=lambda _: services, config=lambda *_: content)
@@ -51,7 +51,7 @@ def test_a_stale_copy_is_not_advised_to_deploy(launcher):
     engine = deployed(launcher, "other:/etc/vault-bridge")
     launcher.config.write_text("secrets: {}")
     assert "stale copy" in undeployed_edit(engine, launcher, launcher.config)
-    launcher.record.write_text("files\n")
+    launcher.digest_file.write_text("files\n")
     assert "stale copy" not in undeployed_edit(engine, launcher, launcher.config)
 
 

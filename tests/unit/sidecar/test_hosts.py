@@ -10,9 +10,9 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.sidecar.confinement import Confinement
-from bridge.sidecar.engine import Engine
+from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import Origin
+from bridge.sidecar.origin import DeployOrigin
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,10 @@ from bridge.sidecar.origin import Origin
 )
 def test_only_what_a_registry_has_is_pinned(digest, published, expected):
     image = {"Id": "sha256:id", "RepoDigests": ["other/b@sha256:other", f"ops/b@{digest}"]}
-    assert Engine(Mock(inspect_image=lambda _: image)).pinned("ops/b:1", published) == expected
+    assert (
+        OperatorEngine(Mock(inspect_image=lambda _: image)).image_with_digest("ops/b:1", published)
+        == expected
+    )
 
 
 def test_each_confinement_has_its_remedy():
@@ -35,9 +38,9 @@ def test_each_confinement_has_its_remedy():
 
     assert of("name=seccomp,profile=default") == Confinement()
     assert of("name=userns") == Confinement((1000, 2000))
-    assert "`chown 1000 '/my socket'`" in of("name=userns").denial("/my socket")
-    assert "SELinux" in of("name=selinux").denial("/s")
-    assert "chown" not in of("name=selinux").denial("/s")
+    assert "`chown 1000 '/my socket'`" in of("name=userns").socket_denied_message("/my socket")
+    assert "SELinux" in of("name=selinux").socket_denied_message("/s")
+    assert "chown" not in of("name=selinux").socket_denied_message("/s")
 
 
 @pytest.mark.parametrize(
@@ -52,8 +55,8 @@ def test_each_confinement_has_its_remedy():
     ],
 )
 def test_a_copy_is_stale_unless_it_knows_the_deployed_files(files, folder, base, stale):
-    deployed = Origin.of({"Spec": {"Labels": Origin("deployed", "m1:/etc").labels()}})
-    assert Origin(files, folder).would_undo(deployed, base) == stale
+    deployed = DeployOrigin.of({"Spec": {"Labels": DeployOrigin("deployed", "m1:/etc").labels()}})
+    assert DeployOrigin(files, folder).would_undo_deployed_edit(deployed, base) == stale
 
 
 def start(folder, cases, *words):

@@ -16,12 +16,17 @@ from click.testing import CliRunner
 from bridge.cli import cli
 from bridge.config import load
 from bridge.errors import ConfigError
-from bridge.model.swarm.service import GUARD
-from bridge.report.policy.engine import haproxy
+from bridge.model.swarm.service import GUARD_LABEL
+from bridge.report.policy.engine import haproxy_config
 from bridge.sidecar.checks import check_stack
-from bridge.sidecar.deployment import CONFIG, GENERATED, config_content, updated_rules
+from bridge.sidecar.deployment import (
+    CONFIG_PATH_IN_TASK,
+    GENERATED_MARKER,
+    config_content,
+    updated_rules,
+)
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.progress import DeployFailed, keep_in_step, waiting_for
+from bridge.sidecar.progress import DeployFailed, roll_back_mismatched_service, why_not_converged
 from bridge.sidecar.stack_file import read_stack
 from tests.support.processes import eventually
 from tests.unit.sidecar.initialised import init
@@ -76,7 +81,7 @@ def test_a_service_that_left_the_stack_file_is_named(tmp_path):
         launcher=Mock(stack="b"),
         engine=Mock(leader=lambda _: None, api=Mock(info=dict)),
         deployed_content=None,
-        rotated=(),
+        rotated_references=(),
     )
     assert [finding.where for finding in check_stack(deployment, config)] == ["b_status"]
 
@@ -92,11 +97,11 @@ def test_included_files_are_deployed(tmp_path):
 
 
 def test_updated_rules_keep_the_operators_choices():
-    enabled = haproxy().replace("# http-request allow", "http-request allow", 1)
+    enabled = haproxy_config().replace("# http-request allow", "http-request allow", 1)
     old = enabled.replace("    nbthread 1\n", "")
-    assert updated_rules(old, haproxy()) == enabled != old
-    own = old.replace(GENERATED, "")
-    assert updated_rules(own, haproxy()) == own
+    assert updated_rules(old, haproxy_config()) == enabled != old
+    own = old.replace(GENERATED_MARKER, "")
+    assert updated_rules(own, haproxy_config()) == own
 
 
 def service(update=None):
@@ -112,28 +117,28 @@ def task(image, error=""):
 
 
 def test_a_deploy_is_done_only_when_swarm_can_no_longer_roll_it_back():
-    assert waiting_for(service(), [task("old")], ())  # the updater has not begun
-    assert waiting_for(service("updating"), [task("new")], ())
-    assert waiting_for(service("rollback_started"), [task("new")], ())
-    assert not waiting_for(service("completed"), [task("new")], ())
+    assert why_not_converged(service(), [task("old")], ())  # the updater has not begun
+    assert why_not_converged(service("updating"), [task("new")], ())
+    assert why_not_converged(service("rollback_started"), [task("new")], ())
+    assert not why_not_converged(service("completed"), [task("new")], ())
     with pytest.raises(DeployFailed, match=r"exit 2.*rolled it back"):
-        waiting_for(service("rollback_completed"), [task("new"), task("bad", "exit 2")], ())
+        why_not_converged(service("rollback_completed"), [task("new"), task("bad", "exit 2")], ())
 
 
 def test_only_new_failures_end_the_wait():
     tasks = [task("new", f"exit {code}") for code in range(3)]
-    assert waiting_for(service(), tasks, ["exit 0"])
+    assert why_not_converged(service(), tasks, ["exit 0"])
     with pytest.raises(DeployFailed, match="does not start"):
-        waiting_for(service(), tasks, ())
+        why_not_converged(service(), tasks, ())
 
 
 def test_a_bridge_that_was_stopped_as_unhealthy_is_named():
     """A bridge exits with 0 on SIGTERM, and Swarm then gives its task no error."""
     stopped = [task("new") | {"ID": name, "Status": {"State": "complete"}} for name in "abc"]
-    assert "unhealthy" not in waiting_for(service(), stopped, "abc")
+    assert "unhealthy" not in why_not_converged(service(), stopped, "abc")
     for update in (None, "rollback_completed"):
         with pytest.raises(DeployFailed, match="unhealthy"):
-            waiting_for(service(update), stopped, ())
+            why_not_converged(service(update), stopped, ())
 
 
 DOCKER = r"""#!/bin/sh
@@ -249,8 +254,8 @@ def test_sync_goes_through_the_guard_or_does_not_run(launch, tmp_path, capfd):
 
 def _stack_service(name, config, previous, state):
     def spec(config):
-        configs = [{"ConfigID": config, "File": {"Name": CONFIG}}]
-        labels = {GUARD: "true"} if name == "proxy" and config != "haproxy" else {}
+        configs = [{"ConfigID": config, "File": {"Name": CONFIG_PATH_IN_TASK}}]
+        labels = {GUARD_LABEL: "true"} if name == "proxy" and config != "haproxy" else {}
         container = {"ContainerSpec": {"Configs": configs}}
         return {"Name": f"s_{name}", "Labels": labels, "TaskTemplate": container}
 
@@ -279,6 +284,6 @@ def test_guard_and_bridges_roll_back_together(tmp_path, bridge, proxy, rolled_ba
         "s_bridge": _stack_service("bridge", *bridge),
         "s_proxy": _stack_service("proxy", *proxy),
     }
-    keep_in_step(engine, Launcher(tmp_path, tmp_path, "s", "image"), lines.append)
+    roll_back_mismatched_service(engine, Launcher(tmp_path, tmp_path, "s", "image"), lines.append)
     assert [call.args[0]["Spec"]["Name"] for call in engine.roll_back.mock_calls] == rolled_back
     assert bool(lines) == says

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.requests import read_issuer
 from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
@@ -62,7 +62,10 @@ def test_a_certificate_is_dated_by_vaults_clock(
     monkeypatch: pytest.MonkeyPatch, health: object, expected: float
 ) -> None:
     monkeypatch.setattr(time, "time", lambda: 100.5)
-    assert moment(requests.vaults_time(Mock(health=Mock(side_effect=[health])))) == expected
+    assert (
+        parse_seconds(requests.current_vault_time(Mock(health=Mock(side_effect=[health]))))
+        == expected
+    )
 
 
 def _authority(name: str, parent: str, year: int) -> x509.Certificate:

@@ -1,8 +1,8 @@
 """Admission: which changes a service may get with its next update.
 
-Each change passes the ``GATES`` by itself, and the first hold is reported. The ``RULES`` then
-choose among the changes that passed, because one update carries them all. Which changes a
-gate or rule lets through all the same is in ``exemptions.EXCEPTIONS``.
+Each change passes the ``ADMISSION_GATES`` by itself, and the first hold is reported. The
+``ADMISSION_RULES`` then choose among the changes that passed, because one update carries them all.
+Which changes a gate or rule lets through all the same is in ``exemptions.EXEMPTIONS``.
 """
 
 from __future__ import annotations
@@ -10,24 +10,26 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.admitting.case import Case, is_unapproved
-from bridge.decide.rollout.admitting.gates import GATES
-from bridge.decide.rollout.admitting.rules import RULES
+from bridge.decide.rollout.admitting.case import AdmissionInput, is_unapproved
+from bridge.decide.rollout.admitting.gates import ADMISSION_GATES
+from bridge.decide.rollout.admitting.rules import ADMISSION_RULES
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.judging.records import latest_block
+from bridge.decide.rollout.judging.records import latest_blocked_rollout
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.together import held_for_partners
-from bridge.model.configuration.window import opening_of
+from bridge.decide.rollout.situations.joint_retries import hold_joint_retries
+from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import PAUSED
 
 
-def admit(rollouts: Sequence[ServiceRollout], requested: frozenset[str], context: Context) -> None:
+def admit_changes(
+    rollouts: Sequence[ServiceRollout], requested: frozenset[str], context: Context
+) -> None:
     """Put the changes that each service may get now into its ``ready``, and hold all others."""
     others = {rollout.service.id: rollout for rollout in rollouts}
-    failing = _new_failures(rollouts)
+    failing = _newly_failed_versions(rollouts)
     unjudged = _stopped_without_verdict(rollouts, context)
     unapproved = _count_unapproved(rollouts, context)
     for rollout in rollouts:
@@ -37,20 +39,20 @@ def admit(rollouts: Sequence[ServiceRollout], requested: frozenset[str], context
         if not due:
             continue
         rollout.ready = due
-        case = Case(
+        case = AdmissionInput(
             rollout=rollout,
             context=context,
-            block=latest_block(rollout),
-            others=others,
-            requested=requested,
-            failing=failing,
-            unjudged=unjudged,
-            unapproved=unapproved,
+            latest_block=latest_blocked_rollout(rollout),
+            rollouts_by_id=others,
+            secrets_with_request=requested,
+            newly_failed_on=failing,
+            awaiting_verdict_on=unjudged,
+            unapproved_count=unapproved,
         )
-        _apply_rules(case)
+        _apply_gates_and_rules(case)
 
 
-def _new_failures(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
+def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
     """Return the service on which each version was just found to fail, by the version's id."""
     failing = {}
     for rollout in rollouts:
@@ -63,12 +65,15 @@ def _new_failures(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
 def _stopped_without_verdict(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> dict[str, str]:
-    """Return ``Case.unjudged``. With `start-first`, Swarm's rollback may end within one read."""
+    """Return ``AdmissionInput.awaiting_verdict_on``.
+
+    With `start-first`, Swarm's rollback may end within one read.
+    """
     unjudged = {}
     for rollout in rollouts:
         service = rollout.service
         if service.torn and service.update in ROLLED_BACK | PAUSED:
-            for version in context.swarm.rolling_to(context.instance, service.id):
+            for version in context.swarm.versions_rolling_to(context.instance, service.id):
                 if not version.is_quarantined_for(service.id):
                     unjudged[version.id] = service.name
     return unjudged
@@ -91,34 +96,38 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
         return 0
     count = 0
     for rollout in rollouts:
-        if rollout.service.reruns:
+        if rollout.service.update_would_rerun:
             continue  # no task of a job is restarted
         # A rollback or repair in between must not bring the count below the limit.
         changes = (binding.postponed or binding for binding in rollout.bindings.values())
         if any(is_unapproved(binding, context) for binding in changes):
-            rollout.is_counted = True
+            rollout.counts_towards_limits = True
             count += 1
     return count
 
 
-def _apply_rules(case: Case) -> None:
+def _apply_gates_and_rules(case: AdmissionInput) -> None:
     rollout, context = case.rollout, case.context
-    rollout.defer(_gate_holds(case))
-    for rule in RULES:
+    rollout.defer_changes(_gate_holds(case))
+    for rule in ADMISSION_RULES:
         if rollout.ready:
-            rollout.defer(rule(case))
-    rollout.defer(held_for_partners(rollout))
+            rollout.defer_changes(rule(case))
+    rollout.defer_changes(hold_joint_retries(rollout))
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
-    if opening_of(context.rollout.windows, context.now) is not None:
+    if next_window_opening(context.rollout.windows, context.now) is not None:
         for binding in rollout.ready:
-            rollout.add_forced_notice(binding, "rollout.windows is closed")
+            rollout.add_override_notice(binding, "rollout.windows is closed")
 
 
-def _gate_holds(case: Case) -> Iterator[Hold]:
+def _gate_holds(case: AdmissionInput) -> Iterator[Hold]:
     """Yield the hold of the first gate that stops each change."""
     for binding in case.rollout.ready:
-        for gate in GATES:
+        for gate in ADMISSION_GATES:
             if hold := gate(case, binding):
                 yield hold
                 break
+
+
+# Former names, which are released.
+admit = admit_changes

@@ -5,41 +5,48 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.admitting.case import COMMAND_FIRST, Case, is_above_limit
+from bridge.decide.rollout.admitting.case import (
+    COMMAND_FIRST_MESSAGE,
+    AdmissionInput,
+    exceeds_max_services,
+)
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.rollback import ids_of
-from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.binding.rollback import referenced_version_ids
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.together import with_partners
+from bridge.decide.rollout.situations.joint_retries import with_jointly_retried
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import FAILURES, By
-from bridge.model.swarm.service import MOVING
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
+from bridge.model.swarm.service import UPDATE_IN_PROGRESS
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 
-NEARLY = 60.0  # seconds that an update waits for a new credential that could share it
+# seconds that an update waits for a new credential that could share it
+MAX_WAIT_FOR_NEW_VERSION = 60.0
 
-_OTHER_FIRST = "waits until the service has tried another secret's version"
-
-
-def _next_try(case: Case) -> Iterator[Hold]:
-    return recovery.hold_tries(case.rollout)
+_OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret's version"  # noqa: S105 a message, not a value
 
 
-def _one_candidate_at_a_time(case: Case) -> Iterator[Hold]:
+def _hold_until_next_try(case: AdmissionInput) -> Iterator[Hold]:
+    return recovery.hold_tries_not_yet_due(case.rollout)
+
+
+def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
     """Send no update on top of an unproven one, because Swarm rolls back to the previous spec."""
     rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
-    cures = {binding.name for binding in rollout.ready if _may_cure(rollout, binding)}
-    cures = with_partners(cures, rollout)
+    cures = {
+        binding.name for binding in rollout.ready if _replaces_possible_cause(rollout, binding)
+    }
+    cures = with_jointly_retried(cures, rollout)
     if _repeats_failed_rollback(rollout):
         return  # alone it would fail again, and any waiting version may be the cure
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_all_but(rollbacks, rollout, message)
-    elif cures and not _fails_anyway(rollout):
+    elif cures and not _fails_for_another_cause(rollout):
         message = f"waits until {_docker_names(rollout, cures)} is replaced"
         yield from _hold_all_but(cures, rollout, message)
     elif not cures and _has_unproven_update(rollout):
@@ -49,7 +56,9 @@ def _one_candidate_at_a_time(case: Case) -> Iterator[Hold]:
 def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
     """Return whether a service that is down returns to a version on which it has failed too."""
     targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
-    has_failed = any(v.is_quarantined_for(rollout.service.id, By.SERVICE) for v in targets)
+    has_failed = any(
+        v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE) for v in targets
+    )
     return has_failed and rollout.history.is_down()
 
 
@@ -59,12 +68,12 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
             continue
         # A suspect shares the update only if the engine would refuse that without it.
         gate = Gate.SOLO_UPDATE if binding.alone else Gate.TURN
-        if passes(gate, binding):
+        if is_exempt_from(gate, binding):
             continue
-        yield binding.held(Reason.WAITING_FOR_TURN, message, waits=True)
+        yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
-def _fails_anyway(rollout: ServiceRollout) -> bool:
+def _fails_for_another_cause(rollout: ServiceRollout) -> bool:
     """Return whether the service lacks tasks for another cause than its open rollout.
 
     Any of its secrets may then be the cause, or several, so all changes share the next update.
@@ -75,14 +84,14 @@ def _fails_anyway(rollout: ServiceRollout) -> bool:
     return status.lacks_tasks and any(change.record.unhealthy for change in status.changes)
 
 
-def _may_cure(rollout: ServiceRollout, binding: Binding) -> bool:
+def _replaces_possible_cause(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether a change replaces a version that may be keeping the service down."""
     if binding.current is None:
         return False
     record = binding.current.open_record(binding.service.id)
     if record is None:
         return False
-    if rollout.moving:
+    if rollout.is_in_progress:
         return record.back  # it replaces the target of a running rollback
     return not binding.alone  # the open rollout has stopped; a suspect still waits for its turn
 
@@ -114,13 +123,13 @@ def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
 
     candidates = _docker_names(rollout, open_secrets)
     message = f"the rollout of {candidates} to {rollout.service.name} is not finished"
-    interrupting = [binding for binding in rollout.ready if passes(Gate.BAKE, binding)]
+    interrupting = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
     if interrupting:
         for binding in interrupting:
-            rollout.add_forced_notice(binding, message)
+            rollout.add_override_notice(binding, message)
         return
     for binding in rollout.ready:
-        yield binding.held(Reason.WAITING_FOR_TURN, message, waits=True)
+        yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
 def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
@@ -128,52 +137,52 @@ def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
     return ", ".join(names)
 
 
-def _urgent_suspects_first(case: Case) -> Iterator[Hold]:
+def _urgent_suspects_first(case: AdmissionInput) -> Iterator[Hold]:
     """Try a suspect at once if the service may never recover without it."""
     ready = case.rollout.ready
-    if not any(binding.alone and passes(Gate.HEALTH, binding) for binding in ready):
+    if not any(binding.alone and is_exempt_from(Gate.HEALTH, binding) for binding in ready):
         return
     for binding in ready:
-        if not (passes(Gate.HEALTH, binding) or passes(Gate.SOLO_UPDATE, binding)):
-            yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+        if not (is_exempt_from(Gate.HEALTH, binding) or is_exempt_from(Gate.SOLO_UPDATE, binding)):
+            yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
 
 
 def _has_recovered(rollout: ServiceRollout) -> bool:
     """Return whether a service stays up after its rollback, although Swarm has paused that."""
-    if rollout.service.update_started > rollout.context.now - RECOVERED:
+    if rollout.service.update_started > rollout.context.now - RECOVERY_PERIOD:
         return False  # Swarm may have forgotten the crash for which it has just paused
     return rollout.status.only_rolls_back and rollout.has_stayed_up
 
 
-def _is_unchanged_value(binding: Binding) -> bool:
+def _has_same_bytes_as_earlier(binding: Binding) -> bool:
     return binding.wanted is not None and bool(binding.wanted.same)
 
 
-def _suspects_alone(case: Case) -> Iterator[Hold]:
+def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
     """Try other suspects last, one by one, and on a healthy service: else a try proves nothing."""
     rollout = case.rollout
-    suspects = [b for b in rollout.ready if b.alone and not passes(Gate.HEALTH, b)]
+    suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
     # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
-    suspects.sort(key=_is_unchanged_value)
-    moving = rollout.moving or rollout.service.update in MOVING
+    suspects.sort(key=_has_same_bytes_as_earlier)
+    moving = rollout.is_in_progress or rollout.service.update in UPDATE_IN_PROGRESS
     stopped = bool(rollout.status.changes) and not moving
-    if (rollout.unhealthy or stopped) and not _has_recovered(rollout):
-        if not moving and _cure_only_together(rollout, suspects):
+    if (rollout.lacks_tasks_outside_update or stopped) and not _has_recovered(rollout):
+        if not moving and _must_try_suspects_together(rollout, suspects):
             return
         message = "waits until the service has its full number of tasks"
         for binding in suspects:
             # Without a running update, nothing will restore the service by itself.
-            yield binding.held(Reason.TRIED_ALONE, message, waits=moving)
+            yield binding.make_hold(Reason.TRIED_ALONE, message, waits=moving)
         return
 
     only_suspects = len(suspects) == len(rollout.ready)
     if only_suspects and not moving:
         suspects = suspects[1:]  # the first one has its try now
     for binding in suspects:
-        yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+        yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
 
 
-def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
+def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
     """Return whether several suspects each replace a version that may be bad too.
 
     Each may have failed only because of the other's bad predecessor, so no try alone can succeed.
@@ -183,7 +192,7 @@ def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) ->
         binding
         for binding in rollout.bindings.values()
         if binding.is_rollback and not binding.swap and binding.current
-        if binding.current.is_quarantined_for(binding.service.id, By.SUSPECT)
+        if binding.current.is_quarantined_for(binding.service.id, QuarantineCause.SUSPECT)
     ]
     return len(suspects) + len(kept) > 1 and all(map(_has_doubtful_version, suspects))
 
@@ -193,30 +202,30 @@ def _has_doubtful_version(binding: Binding) -> bool:
     version = binding.current
     if version is None:
         return False
-    is_unproven = not (version.may_be_followed or version.baked_anywhere)
-    return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURES)
+    is_unproven = not (version.is_rollout_complete or version.baked_anywhere)
+    return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURE_CAUSES)
 
 
-def _rollback_lease_in_doubt(case: Case) -> Iterator[Hold]:
+def _hold_for_rollback_lease_lookup(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the update until the next lookup if the lease of a rollback target was just missing."""
     ready = case.rollout.ready
-    for doubt in _lease_doubts(ready):
+    for doubt in _unconfirmed_rollback_leases(ready):
         for binding in ready:
-            yield binding.held(doubt.reason, doubt.message, waits=True)
+            yield binding.make_hold(doubt.reason, doubt.message, waits=True)
 
 
-def _lease_doubts(ready: Sequence[Binding]) -> Iterator[Hold]:
+def _unconfirmed_rollback_leases(ready: Sequence[Binding]) -> Iterator[Hold]:
     """Yield the hold of each rollback target whose missing lease awaits confirmation."""
     for binding in ready:
         if not (binding.is_rollback and binding.swap):
             continue
-        for version_id in (binding.swap.to_id, *ids_of(binding.swap.restore)):
+        for version_id in (binding.swap.to_id, *referenced_version_ids(binding.swap.restore)):
             hold = binding.target.unproven.get(version_id)
             if hold and hold.reason == Reason.LOOKING_AGAIN:
                 yield hold
 
 
-def _more_is_coming(case: Case) -> Iterator[Hold]:
+def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
     """Wait for a version or an operator's request that can share the update."""
     rollout = case.rollout
     if rollout.rolls_back:
@@ -225,18 +234,18 @@ def _more_is_coming(case: Case) -> Iterator[Hold]:
         has_request = False
     else:
         awaited = list(rollout.bindings.values())
-        has_request = not case.requested.isdisjoint(rollout.bindings)
+        has_request = not case.secrets_with_request.isdisjoint(rollout.bindings)
 
     if any(_is_being_created(binding, case.context) for binding in awaited):
         message = "waits for the newest version to be mirrored"
-    elif any(binding.may_be_lost for binding in awaited):
+    elif any(binding.credential_may_be_lost for binding in awaited):
         message = "waits for Vault to confirm whether another of its credentials is lost"
     elif has_request:
-        message = COMMAND_FIRST
+        message = COMMAND_FIRST_MESSAGE
     else:
         return
     for binding in rollout.ready:
-        yield binding.held(Reason.LOOKING_AGAIN, message, waits=True)
+        yield binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True)
 
 
 def _is_being_created(binding: Binding, context: Context) -> bool:
@@ -249,27 +258,29 @@ def _is_being_created(binding: Binding, context: Context) -> bool:
     hold = target.unproven.get(version.id)
     if hold is None or not hold.waits:
         return False
-    created_at = context.memory.since(version.id, version.created, context.now)
-    return context.now < created_at + NEARLY
+    created_at = context.memory.event_time(version.id, version.created, context.now)
+    return context.now < created_at + MAX_WAIT_FOR_NEW_VERSION
 
 
-def _settling(case: Case) -> Iterator[Hold]:
+def _hold_for_settle_time(case: AdmissionInput) -> Iterator[Hold]:
     """Wait ``settle`` after the last change, but at most ``settle_max`` after the first."""
     settings = case.context.rollout
     if not settings.settle:
         return
-    if any(passes(Gate.SETTLE, b) and not b.is_repair for b in case.rollout.ready):
+    if any(is_exempt_from(Gate.SETTLE, b) and not b.is_repair for b in case.rollout.ready):
         return  # the others share that restart; only a repair brings nothing new along
-    ready = [binding for binding in case.rollout.ready if not passes(Gate.SETTLE, binding)]
+    ready = [binding for binding in case.rollout.ready if not is_exempt_from(Gate.SETTLE, binding)]
     if not ready:
         return
-    seen_times = [_first_seen(binding, case.context) for binding in ready]
-    until = min(max(seen_times) + settings.settle, min(seen_times) + settings.settle_max)
+    first_seen_times = [_first_seen(binding, case.context) for binding in ready]
+    until = min(
+        max(first_seen_times) + settings.settle, min(first_seen_times) + settings.settle_max
+    )
     if case.context.now >= until:
         return
     message = "waits for further changes, to roll them out together (rollout.settle)"
     for binding in ready:
-        yield binding.held(Reason.SETTLING, message, waits=True, until=until)
+        yield binding.make_hold(Reason.SETTLING, message, waits=True, until=until)
 
 
 def _first_seen(binding: Binding, context: Context) -> float:
@@ -284,26 +295,26 @@ def _first_seen(binding: Binding, context: Context) -> float:
     return 0.0  # not Vault's current version, as in a rollback: there is nothing to wait for
 
 
-def _needs_approval(case: Case) -> Iterator[Hold]:
+def _hold_for_approval(case: AdmissionInput) -> Iterator[Hold]:
     """Hold above ``max_services``: rewriting everything in Vault must not restart everything."""
     setting = f"limits.max_services is {case.context.desired.max_services}"
     for binding in case.rollout.ready:
-        if not is_above_limit(case, binding):
+        if not exceeds_max_services(case, binding):
             continue
-        if passes(Gate.APPROVAL, binding):
-            case.rollout.add_forced_notice(binding, setting)
+        if is_exempt_from(Gate.APPROVAL, binding):
+            case.rollout.add_override_notice(binding, setting)
         else:
-            message = f"{case.unapproved} services would be rolled, and {setting}"
-            yield binding.held(Reason.NEEDS_APPROVAL, message)
+            message = f"{case.unapproved_count} services would be rolled, and {setting}"
+            yield binding.make_hold(Reason.NEEDS_APPROVAL, message)
 
 
-RULES = (
-    _needs_approval,  # first, or others would wait for the turn of a change that it then holds
-    _next_try,
+ADMISSION_RULES = (
+    _hold_for_approval,  # first, or others would wait for the turn of a change that it then holds
+    _hold_until_next_try,
     _one_candidate_at_a_time,
     _urgent_suspects_first,
-    _suspects_alone,
-    _rollback_lease_in_doubt,
-    _more_is_coming,
-    _settling,
+    _try_suspects_one_by_one,
+    _hold_for_rollback_lease_lookup,
+    _hold_for_imminent_change,
+    _hold_for_settle_time,
 )

@@ -15,21 +15,21 @@ from typing import NamedTuple
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
-from bridge.decide.rollout.situations.placement import cannot_try
-from bridge.decide.services.observed import is_own
-from bridge.decide.services.trials import needs_the_alias, starts_in_vain
+from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
+from bridge.decide.rollout.situations.placement import has_no_node_to_try
+from bridge.decide.services.observed import is_bridge_service
+from bridge.decide.services.trials import can_be_proved_only_via_alias, deploys_block_start
 from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of
-from bridge.model.cycle.actions import rolled_service
+from bridge.model.cycle.actions import service_id_in_key
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.findings import leading
+from bridge.model.cycle.findings import top_ranked
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 
 
-class _Front(NamedTuple):
+class _PendingWave(NamedTuple):
     """The first wave that a version has not passed.
 
     Attributes:
@@ -53,22 +53,24 @@ def hold_later_waves(
     context: Context,
 ) -> None:
     """Hold the changes that must wait for earlier waves; ``users`` are each secret's services."""
-    _hold_jobs(rollouts, users)
+    _hold_jobs_until_servers_pass(rollouts, users)
     backoffs = context.memory.backoffs
-    refused = {rolled_service(key) for key, backoff in backoffs.items() if not backoff.passes}
+    refused = {service_id_in_key(key) for key, backoff in backoffs.items() if not backoff.passes}
     # Find every front before holding anything: a hold changes ``ready``, which fronts depend on.
-    fronts: dict[str, _Front | None] = {}
+    fronts: dict[str, _PendingWave | None] = {}
     for rollout in rollouts:
         for _, version, waves in _changes_in_waves(rollout):
             if version.id not in fronts:
-                fronts[version.id] = _front(version, waves, users[version.secret], refused)
+                fronts[version.id] = _first_pending_wave(
+                    version, waves, users[version.secret], refused
+                )
     if not fronts:
         return
     for rollout in rollouts:
-        rollout.defer(_wave_holds(rollout, fronts))
+        rollout.defer_changes(_wave_holds(rollout, fronts))
 
 
-def _hold_jobs(
+def _hold_jobs_until_servers_pass(
     rollouts: Sequence[ServiceRollout], users: Mapping[str, Sequence[ServiceRollout]]
 ) -> None:
     trying: dict[str, str | None] = {}
@@ -76,21 +78,21 @@ def _hold_jobs(
         holds = []
         for binding in job.ready:
             version = binding.candidate
-            if version is None or version == binding.current or passes(Gate.WAVE, binding):
+            if version is None or version == binding.current or is_exempt_from(Gate.WAVE, binding):
                 continue
             if version.id not in trying:
-                trying[version.id] = _server_trying(version, users[version.secret])
+                trying[version.id] = _server_trying_version(version, users[version.secret])
             if server := trying[version.id]:
                 why = f"{version.docker_name} must first work on {server}"
-                holds.append(binding.held(Reason.WAITING_FOR_WAVE, why, waits=True))
-        job.defer(holds)
+                holds.append(binding.make_hold(Reason.WAITING_FOR_WAVE, why, waits=True))
+        job.defer_changes(holds)
 
 
-def _server_trying(version: SecretVersion, users: Sequence[ServiceRollout]) -> str | None:
+def _server_trying_version(version: SecretVersion, users: Sequence[ServiceRollout]) -> str | None:
     """Return the name of a server or worker that is on its way to a verdict on a version."""
     for rollout in users:
         service = rollout.service
-        is_pending = service.desired_tasks and not _has_passed(rollout, version)
+        is_pending = service.desired_tasks and not _has_passed_version(rollout, version)
         if is_pending and _is_advancing(rollout, version.secret):
             return service.name
     return None
@@ -100,7 +102,11 @@ def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, Secret
     """Yield the ready changes that must keep to waves, each with its version and its waves."""
     for binding in rollout.ready:
         version = binding.candidate
-        if version and version != binding.current and not version.rolled(rollout.service.id):
+        if (
+            version
+            and version != binding.current
+            and not version.finished_rollout_to(rollout.service.id)
+        ):
             waves = waves_for(binding.target.secret, rollout.context.desired)
             approval = rollout.context.swarm.approvals.get(binding.name)
             skipped = approval and approval.all_waves and approval.covers(version.identity)
@@ -108,23 +114,25 @@ def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, Secret
                 yield binding, version, waves
 
 
-def _wave_holds(rollout: ServiceRollout, fronts: Mapping[str, _Front | None]) -> Iterator[Hold]:
-    comes_last = is_own(rollout.service, rollout.context)
+def _wave_holds(
+    rollout: ServiceRollout, fronts: Mapping[str, _PendingWave | None]
+) -> Iterator[Hold]:
+    comes_last = is_bridge_service(rollout.service, rollout.context)
     for binding, version, waves in _changes_in_waves(rollout):
         front = fronts[version.id]
         if front is None:
             continue  # every wave has passed
         if not comes_last and wave_of(rollout.service.name, waves) <= front.wave:
             continue  # it is this service's turn
-        if passes(Gate.WAVE, binding):
-            rollout.add_forced_notice(binding, front.why)
+        if is_exempt_from(Gate.WAVE, binding):
+            rollout.add_override_notice(binding, front.why)
         else:
-            yield binding.held(Reason.WAITING_FOR_WAVE, front.why, waits=front.waits)
+            yield binding.make_hold(Reason.WAITING_FOR_WAVE, front.why, waits=front.waits)
 
 
-def _front(
+def _first_pending_wave(
     version: SecretVersion, waves: Waves, users: Sequence[ServiceRollout], refused: set[str]
-) -> _Front | None:
+) -> _PendingWave | None:
     """Return the first wave that a version has not passed; None if it has passed all.
 
     Args:
@@ -134,9 +142,9 @@ def _front(
     by_wave: dict[int, list[ServiceRollout]] = {}
     has_had_a_canary = version.baked_anywhere
     for rollout in users:
-        if has_had_a_canary and cannot_try(rollout, version):
+        if has_had_a_canary and has_no_node_to_try(rollout, version):
             continue
-        if not _has_passed(rollout, version):
+        if not _has_passed_version(rollout, version):
             by_wave.setdefault(wave_of(rollout.service.name, waves), []).append(rollout)
     if not by_wave:
         return None
@@ -149,27 +157,29 @@ def _front(
     if len(pending) > 1:
         why += f" and {len(pending) - 1} more"
     if stuck:
-        finding = leading(example.findings[name])
+        finding = top_ranked(example.findings[name])
         cause = f"{finding.reason}: {finding.message}".removesuffix(": ")
         why += f" ({cause})"
-    return _Front(first, waits=not stuck, why=why)
+    return _PendingWave(first, waits=not stuck, why=why)
 
 
-def _has_passed(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_passed_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
-    if service.is_job or is_own(service, rollout.context):
+    if service.is_job or is_bridge_service(service, rollout.context):
         return True
-    if needs_the_alias(service, version, rollout.context):
+    if can_be_proved_only_via_alias(service, version, rollout.context):
         # The proof can come only after the switch of the alias, which waits for all. But a canary
         # on which no task has come up vouches for nothing.
-        return not starts_in_vain(service, version, rollout.context)
+        return not deploys_block_start(service, version, rollout.context)
     if service.torn or version.is_rolling_to(service.id) or version.is_quarantined_for(service.id):
         return False
     if version.id in service.secret_ids:
-        return rollout.baked or (version.rolled(service.id) and not rollout.unhealthy)
-    return version.rolled(service.id)
+        return rollout.baked or (
+            version.finished_rollout_to(service.id) and not rollout.lacks_tasks_outside_update
+        )
+    return version.finished_rollout_to(service.id)
 
 
 def _is_advancing(rollout: ServiceRollout, name: str) -> bool:
     is_ready = any(binding.name == name for binding in rollout.ready)
-    return is_ready or outlook_of(rollout, name) == Outlook.ADVANCING
+    return is_ready or outlook_of(rollout, name) == RolloutOutlook.ADVANCING

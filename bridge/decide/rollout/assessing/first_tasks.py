@@ -11,29 +11,34 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.judging.unchanged import has_proven_bytes
+from bridge.decide.rollout.judging.unchanged import has_same_bytes_as_proven
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.progress import VANISHING
-from bridge.decide.versions.failing import keeps_failing
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import untried_by
+from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
+from bridge.decide.versions.failing import crashes_after_rollout_or_deploy
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, Tries, aside_label
+from bridge.model.stored.marks import (
+    Quarantine,
+    QuarantineCause,
+    UndecidedTries,
+    quarantine_label_name,
+)
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING
-from bridge.model.swarm.task_history import CRASHES, TaskOutcome
-from bridge.model.text.times import moment, timestamp
+from bridge.model.swarm.service import UPDATE_IN_PROGRESS
+from bridge.model.swarm.task_history import CRASH_OUTCOMES, TaskOutcome
+from bridge.model.text.times import parse_seconds, timestamp
 
-START_OF_DATABASE = 30.0
+DATABASE_START_GRACE = 30.0
 """Seconds after a scale-up in which crashes are reported, but cause no rollback.
 
 The rotation may be hours old, and its former password revoked: a rollback would delay its start.
 """
 
 
-def first_task_marks(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+def quarantine_on_first_task_failure(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Quarantine the candidates on which a service fails that no update has tried them on."""
     has_server = any(r.service.desired_tasks and not r.service.is_job for r in rollouts)
@@ -43,86 +48,99 @@ def first_task_marks(
             continue
         if service.completed and not service.is_job:
             continue  # it may be a finished job, which a rollback would run again
-        if not service.exits:
-            by, failure = By.SUSPECT, _server_failure(rollout, version)
-        elif has_server and service.name not in untried_by(version, target.secret, context.swarm):
+        if not service.runs_to_completion:
+            by, failure = QuarantineCause.SUSPECT, _server_failure(rollout, version)
+        elif has_server and service.name not in services_with_untried_files(
+            version, target.secret, context.swarm
+        ):
             continue  # a job fails for many reasons, and the server's verdict is better evidence
         else:
-            by, failure = By.FAILURE, _job_failure(rollout, version)  # no rollout can try it again
+            # no rollout can try it again
+            by, failure = QuarantineCause.FAILURE, _job_failure(rollout, version)
         if failure and _has_rollback_target(rollout, version):
             at = timestamp(context.now)
-            mark = Quarantine(by, at, failure, tries=Tries(frame=service.frame, at=at))
+            mark = Quarantine(by, at, failure, tries=UndecidedTries(frame=service.frame, at=at))
             why = f"set aside for {service.name}: {failure}"
-            put = {aside_label(service.id): mark.write()}
-            yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)
+            put = {quarantine_label_name(service.id): mark.write()}
+            yield Annotate.for_version(version, reason=Reason.ROLL_FAILED, why=why, put=put)
 
 
 def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service, swarm = rollout.service, rollout.context.swarm
-    if rollout.bindings[version.secret].target.proven_before(version, service.id):
+    if rollout.bindings[version.secret].target.good_version_before(version, service.id):
         return True
     # A service that was taken over while it was at 0 can return to its hand-made secret.
     former_ids: set[str] = set()
     for change in rollout.status.changes:
         if change.secret == version.secret:
             former_ids |= change.baseline_ids
-    return any(swarm.exists(each) and each not in swarm.mirror_by_id for each in former_ids)
+    return any(swarm.exists(each) and each not in swarm.version_by_id for each in former_ids)
 
 
 def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
-    if version.may_be_followed or version.is_quarantined_for(service.id) or service.torn:
+    if version.is_rollout_complete or version.is_quarantined_for(service.id) or service.torn:
         return False
-    if has_proven_bytes(rollout, version):
+    if has_same_bytes_as_proven(rollout, version):
         return False
     changes = rollout.status.changes
     if not all(change.was_deferred for change in changes):
         return False  # an update, also of another secret, gets its verdict first
-    if changes and (rollout.verdict_pending or service.exits):
+    if changes and (rollout.verdict_pending or service.runs_to_completion):
         return False  # it was scaled up, and the rollout step judges it in this cycle
     # A credential that has ended explains any crash.
-    if any(other.target.lapsed & rollout.service.secret_ids for other in rollout.bindings.values()):
+    if any(
+        other.target.presumed_expired_ids & rollout.service.secret_ids
+        for other in rollout.bindings.values()
+    ):
         return False
-    return not any(other.has_ended or other.may_be_lost for other in rollout.bindings.values())
+    return not any(
+        other.has_invalid_credential or other.credential_may_be_lost
+        for other in rollout.bindings.values()
+    )
 
 
 def _job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Return how a job has failed on a version; None if it has succeeded, or still may."""
     history, having = rollout.history, [version.id]
-    if not any(history.ended(CRASHES, after=moment(version.failed), having=having)):
+    if not any(
+        history.tasks_with_outcome(
+            CRASH_OUTCOMES, after=parse_seconds(version.failed), having=having
+        )
+    ):
         return None
-    if any(history.ended([TaskOutcome.COMPLETED], having=having)):
+    if any(history.tasks_with_outcome([TaskOutcome.COMPLETED], having=having)):
         return None  # a second attempt, or another replica, has worked on it
     if any(task.live for task in history.tasks):
         return None
-    return f"the job that was deployed with it has failed{rollout.observed.progress.words}"
+    return f"the job that was deployed with it has failed{rollout.observed.progress.error_suffix}"
 
 
 def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Return how a service fails on a version; None while it may still come up."""
     service, observed, context = rollout.service, rollout.observed, rollout.context
-    if version.rolled(service.id):
+    if version.finished_rollout_to(service.id):
         return None  # it had a rollout, which has its own verdict
     if observed.refuted:
         return observed.refuted
-    if not observed.progress.lacks_tasks or _may_await_database(rollout, version):
+    if not observed.progress.lacks_tasks or _may_be_waiting_for_database(rollout, version):
         return None
-    if service.update in MOVING and rollout.updating:
+    if service.update in UPDATE_IN_PROGRESS and rollout.updating:
         return None  # Swarm may roll that update back by itself
     if observed.watch.keeps_vanishing:
-        return VANISHING
+        return VANISHING_TASKS_MESSAGE
     if version.is_rolling_to(service.id):
         return _failure_since_scaling(rollout, version)
-    if not keeps_failing(service, version, context.swarm, context.now):
+    if not crashes_after_rollout_or_deploy(service, version, context.swarm, context.now):
         return None
     # A single crash counts only if Swarm makes no further attempt, or none in time.
     is_retried = any(task.live for task in observed.tasks) and context.now < rollout.overdue_at
     if observed.crashing or not is_retried:
-        return f"the tasks that were deployed with it fail{observed.progress.words}"
+        return f"the tasks that were deployed with it fail{observed.progress.error_suffix}"
     return None
 
 
-def _may_await_database(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether Swarm makes further attempts, and replaced tasks only soon after the scale-up.
 
     A task's creation dates the end of its predecessor, which a short task history has forgotten.
@@ -130,8 +148,8 @@ def _may_await_database(rollout: ServiceRollout, version: SecretVersion) -> bool
     if not version.is_rolling_to(rollout.service.id):
         return False  # a deploy has brought it
     history = rollout.history
-    due_at = rollout.service.written + START_OF_DATABASE
-    if history.has_run_out() or any(history.ended(CRASHES, after=due_at)):
+    due_at = rollout.service.written + DATABASE_START_GRACE
+    if history.has_no_live_task() or any(history.tasks_with_outcome(CRASH_OUTCOMES, after=due_at)):
         return False
     return all(task.created <= due_at for task in history.tasks)
 
@@ -141,13 +159,13 @@ def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> s
     observed = rollout.observed
     if not rollout.history.blames_version(version.id, 0.0, rollout.context.now):
         return None
-    if observed.crashing or rollout.history.has_run_out():
-        return f"its first tasks on it fail{observed.progress.words}"
+    if observed.crashing or rollout.history.has_no_live_task():
+        return f"its first tasks on it fail{observed.progress.error_suffix}"
     return None  # Swarm makes another attempt
 
 
-def failed_alias_marks(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+def quarantine_failed_alias_version(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Quarantine a failed version for all services if some of them keep the alias on it.
 
@@ -160,11 +178,17 @@ def failed_alias_marks(
         if version and binding.on_alias and not version.is_quarantined_for(rollout.service.id):
             staying[version.id] = version
     for version in staying.values():
-        failures = version.quarantines(By.FAILURE)
-        if version.may_be_followed or not failures or not target.proven_before(version, ""):
+        failures = version.quarantines(QuarantineCause.FAILURE)
+        if (
+            version.is_rollout_complete
+            or not failures
+            or not target.good_version_before(version, "")
+        ):
             continue
         if version.id in context.swarm.aliased_ids:
-            mark = Quarantine(By.FAILURE, timestamp(context.now), next(iter(failures.values())))
+            mark = Quarantine(
+                QuarantineCause.FAILURE, timestamp(context.now), next(iter(failures.values()))
+            )
             why = f"set aside for all services, since the alias must leave it: {mark.why}"
-            put = {aside_label(): mark.write()}
-            yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)
+            put = {quarantine_label_name(): mark.write()}
+            yield Annotate.for_version(version, reason=Reason.ROLL_FAILED, why=why, put=put)

@@ -6,32 +6,40 @@ from collections.abc import Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.placement import cannot_try, has_had_no_node
-from bridge.decide.services.trials import needs_the_alias
-from bridge.decide.versions.failing import fails_after_all
-from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import has_run_on, untried_by
+from bridge.decide.rollout.situations.placement import (
+    has_no_node_to_try,
+    is_untried_for_lack_of_node,
+)
+from bridge.decide.services.trials import can_be_proved_only_via_alias
+from bridge.decide.versions.failing import crashes_after_rollout
+from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.use import has_run_on, services_with_untried_files
 from bridge.model.stored.secret_version import SecretVersion
 
 
 def proved_version(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
     """Return the newest version once each file has run, and all that can try it are done."""
     newest = _newest_candidate(target, context)
     if newest is None:
         return None
     # A service whose tasks have merely exited with 0 is no job here: it may be a dead server.
-    servers = (r for r in rollouts if not (r.reruns and r.service.is_job))
-    if not all(_is_done(server, newest) or cannot_try(server, newest) for server in servers):
+    servers = (r for r in rollouts if not (r.is_treated_as_job and r.service.is_job))
+    if not all(
+        _has_baked_without_failing(server, newest) or has_no_node_to_try(server, newest)
+        for server in servers
+    ):
         return None
-    if _is_proved(newest, rollouts) and not _has_untried_file(newest, target, rollouts, context):
+    if _has_run_on_any_service(newest, rollouts) and not _has_untried_file(
+        newest, target, rollouts, context
+    ):
         return newest
     return None
 
 
 def partly_proved_version(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
     """Return the newest version if all servers have baked on it, and no rollout can prove more.
 
@@ -46,47 +54,52 @@ def partly_proved_version(
         service = rollout.service
         if service.is_job or not service.desired_tasks:
             continue
-        if newest.baked_anywhere and cannot_try(rollout, newest):
+        if newest.baked_anywhere and has_no_node_to_try(rollout, newest):
             continue
-        if needs_the_alias(service, newest, context):
+        if can_be_proved_only_via_alias(service, newest, context):
             awaits_the_alias = True
             continue
         # The update that takes a server off the alias opens its record again.
-        has_baked = newest.has_baked(service.id) or _is_done(rollout, newest)
-        if not has_baked or fails_after_all(service, newest, context.swarm, context.now):
+        has_baked = newest.has_baked(service.id) or _has_baked_without_failing(rollout, newest)
+        if not has_baked or crashes_after_rollout(service, newest, context.swarm, context.now):
             return None
     if awaits_the_alias or _has_untried_file(newest, target, rollouts, context):
         return newest
     return None
 
 
-def _newest_candidate(target: Target, context: Context) -> SecretVersion | None:
-    if not target.mirrors or context.swarm.blind:
+def _newest_candidate(target: SecretTarget, context: Context) -> SecretVersion | None:
+    if not target.mirrors or context.swarm.has_unparsed_objects:
         return None
     newest = target.mirrors[0]
-    if newest.may_be_followed or newest.quarantined or newest.id in target.ended:
+    if newest.is_rollout_complete or newest.quarantined or newest.id in target.ended:
         return None
     return newest
 
 
 def _has_untried_file(
-    version: SecretVersion, target: Target, rollouts: Sequence[ServiceRollout], context: Context
+    version: SecretVersion,
+    target: SecretTarget,
+    rollouts: Sequence[ServiceRollout],
+    context: Context,
 ) -> bool:
     undecided = set()
     for rollout in rollouts:
-        is_unproven_job = rollout.reruns and not _job_has_proved(rollout, version)
+        is_unproven_job = rollout.is_treated_as_job and not _job_has_proved(rollout, version)
         if is_unproven_job and not version.has_baked(rollout.service.id):
             undecided.add(rollout.service.id)  # its task may have started, and be about to fail
-        if has_had_no_node(rollout, version):
+        if is_untried_for_lack_of_node(rollout, version):
             undecided.add(rollout.service.id)
-    return bool(untried_by(version, target.secret, context.swarm, undecided=undecided))
+    return bool(
+        services_with_untried_files(version, target.secret, context.swarm, undecided=undecided)
+    )
 
 
-def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bool:
+def _has_run_on_any_service(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bool:
     """Return whether a server has run a version; a job counts only where there is no server."""
-    servers = [rollout for rollout in rollouts if not rollout.reruns]
+    servers = [rollout for rollout in rollouts if not rollout.is_treated_as_job]
     if servers:
-        placed = (server for server in servers if not has_had_no_node(server, version))
+        placed = (server for server in servers if not is_untried_for_lack_of_node(server, version))
         return any(has_run_on(server.service, version, server.context.swarm) for server in placed)
     return any(_job_has_proved(rollout, version) for rollout in rollouts)
 
@@ -99,7 +112,7 @@ def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return any(task.exited_with_0 for task in tasks)  # a run may fail at its very end
 
 
-def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service has baked on a version, and has not failed on it since.
 
     After such a failure, marking the version good would revoke the service's rollback target.
@@ -107,12 +120,13 @@ def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service, context = rollout.service, rollout.context
     binding = rollout.bindings[version.secret]
     ids = {ref.secret_id for ref in binding.files.references}
-    sent_back = binding.on_alias and version.rolled(service.id)  # by a deploy: its proof stands
-    if (ids != {version.id} and not sent_back) or version.is_rolling_to(service.id):
+    # by a deploy: its proof stands
+    is_back_on_alias = binding.on_alias and version.finished_rollout_to(service.id)
+    if (ids != {version.id} and not is_back_on_alias) or version.is_rolling_to(service.id):
         return False
-    baked = version.rolled(service.id) or rollout.baked
+    baked = version.finished_rollout_to(service.id) or rollout.baked
     if service.completed and not service.is_job:
         return False  # it may be a server that has stopped
     if rollout.history.keeps_exiting_on(version.id, context.now):
         return False
-    return baked and not fails_after_all(service, version, context.swarm, context.now)
+    return baked and not crashes_after_rollout(service, version, context.swarm, context.now)

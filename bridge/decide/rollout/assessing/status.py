@@ -20,31 +20,43 @@ from itertools import chain
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery, review, verdict
-from bridge.decide.rollout.judging.adopted import lift_adoption_marks
-from bridge.decide.rollout.judging.reverted import judge_reverted
+from bridge.decide.rollout.judging.adopted import lift_adoption_quarantines
+from bridge.decide.rollout.judging.reverted import judge_reverted_rollouts
 from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations import placement
-from bridge.decide.services.hung import exited_regularly, is_excused, wake_of
-from bridge.decide.services.observed import observe, refused_login
-from bridge.decide.services.progress import VANISHING, end_looked_for_at, time_left
-from bridge.decide.services.unstarted import Hindrance, hindrance_of
+from bridge.decide.services.hung import (
+    blamed_task_exited_regularly,
+    is_paused_without_failure,
+    wake_updater_action,
+)
+from bridge.decide.services.observed import observe_service, own_login_refusal
+from bridge.decide.services.progress import (
+    VANISHING_TASKS_MESSAGE,
+    next_task_stop_check_at,
+    seconds_until_timeout,
+)
+from bridge.decide.services.unstarted import StartObstacle, start_obstacle_of
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase, RolloutStatus, SecretChange
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import FAILURES
-from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, UpdateState
-from bridge.model.text.times import moment, timestamp
+from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.swarm.service import PAUSED, UNFINISHED, UPDATE_IN_PROGRESS, Service, UpdateState
+from bridge.model.text.times import parse_seconds, timestamp
 
-JUST = 3.0
+UPDATE_STATUS_DELAY = 3.0
 """Seconds for which a sent update counts as running: ``UpdateStatus`` is absent after a write."""
 
 _Changes = Sequence[SecretChange]
 
 
-def assess(service: Service, bindings: Mapping[str, Binding], context: Context) -> ServiceRollout:
+def assess_service(
+    service: Service, bindings: Mapping[str, Binding], context: Context
+) -> ServiceRollout:
     """Return a service with its status and findings, and the verdict on any failure."""
     changes = _open_changes(service, bindings)
-    observed = observe(service, context, baseline_expires=_baseline_expires(changes, bindings))
+    observed = observe_service(
+        service, context, baseline_expires=_is_baseline_expiring(changes, bindings)
+    )
     status = RolloutStatus(
         phase=Phase.UNKNOWN,
         changes=changes,
@@ -58,7 +70,7 @@ def assess(service: Service, bindings: Mapping[str, Binding], context: Context) 
     )
     rollout.updating = _is_updating(rollout)
     for binding in bindings.values():
-        conditions.report_spec(rollout, binding)
+        conditions.report_spec_findings(rollout, binding)
     if service.torn:
         rollout.status = _unknown_status(rollout)
     else:
@@ -76,11 +88,11 @@ def _open_changes(service: Service, bindings: Mapping[str, Binding]) -> tuple[Se
     return tuple(changes)
 
 
-def _baseline_expires(changes: _Changes, bindings: Mapping[str, Binding]) -> bool:
+def _is_baseline_expiring(changes: _Changes, bindings: Mapping[str, Binding]) -> bool:
     """Return whether a rollback would return to a credential that services must leave now."""
     for change in changes:
         urgent = bindings[change.secret].target.urgent
-        if not change.record.before_ids.isdisjoint(urgent):
+        if not change.record.baseline_ids.isdisjoint(urgent):
             return True
     return False
 
@@ -88,10 +100,10 @@ def _baseline_expires(changes: _Changes, bindings: Mapping[str, Binding]) -> boo
 def _is_updating(rollout: ServiceRollout) -> bool:
     """Return whether an update is running that can be expected to finish by itself."""
     service, context = rollout.service, rollout.context
-    sent_at = context.rolled_at.get(service.id)
-    if sent_at is not None and context.now - sent_at < JUST:
+    sent_at = context.last_update_by_service.get(service.id)
+    if sent_at is not None and context.now - sent_at < UPDATE_STATUS_DELAY:
         return True  # the engine may not show the update yet
-    return service.update in MOVING and context.now < rollout.overdue_at
+    return service.update in UPDATE_IN_PROGRESS and context.now < rollout.overdue_at
 
 
 def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
@@ -100,9 +112,9 @@ def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
     for binding in bindings.values():
         if not (binding.current and binding.is_rollback and binding.swap):
             continue
-        quarantine = binding.current.aside_for(binding.service.id)
-        if quarantine and quarantine.by in FAILURES:
-            reasons[binding.name] = records.REASONS[quarantine.by]
+        quarantine = binding.current.quarantine_for(binding.service.id)
+        if quarantine and quarantine.by in FAILURE_CAUSES:
+            reasons[binding.name] = records.REASON_BY_QUARANTINE_CAUSE[quarantine.by]
     return reasons
 
 
@@ -111,7 +123,9 @@ def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
     now = rollout.context.now
     message = "the service has just changed, so the bridge checks it again in a moment"
     for binding in rollout.bindings.values():
-        rollout.hold(binding.held(Reason.LOOKING_AGAIN, message, waits=True, until=now))
+        rollout.hold_rollout(
+            binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True, until=now)
+        )
         if not binding.swap:
             conditions.report_quarantine(rollout, binding)  # it is stored, so it is still known
     # An open rollout goes on counting towards max_in_flight, unless its rollback is due (I7).
@@ -125,11 +139,11 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     """Return the status of a service whose read was consistent."""
     service = rollout.service
     rollout.wake += rollout.observed.wake
-    records.note_skipped(rollout)
-    judge_reverted(rollout)
-    lift_adoption_marks(rollout)
-    if rollout.status.failures and _has_baked_after_all(rollout):
-        review.call_off_rollback(rollout)
+    records.record_skipped_rollouts(rollout)
+    judge_reverted_rollouts(rollout)
+    lift_adoption_quarantines(rollout)
+    if rollout.status.failures and _has_baked_despite_quarantine(rollout):
+        review.cancel_rollback(rollout)
 
     deferred = _deferred_changes(rollout)
     if deferred and service.desired_tasks and not service.is_job:
@@ -140,14 +154,14 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
         phase = _phase_without_rollout(rollout, deferred)
         status = replace(rollout.status, phase=phase, in_flight=_is_unrecorded_rollback(rollout))
 
-    review.review(rollout, status.phase)
+    review.review_verdicts(rollout, status.phase)
     rollout.wake_updater = rollout.wake_updater or recovery.resume_paused_update(rollout)
 
     # Tasks that are only behind their spec, as found below, do not make a service unhealthy.
     unhealthy = _reports_any(rollout, Reason.SERVICE_UNHEALTHY)
-    placement.report_unplaced(rollout)
+    placement.report_unplaced_tasks(rollout)
     for binding in rollout.bindings.values():
-        conditions.report_tasks_behind(rollout, binding)
+        conditions.report_outdated_tasks(rollout, binding)
         conditions.report_quarantine(rollout, binding)
     conditions.report_unproven(rollout)
     return replace(status, unhealthy=unhealthy)
@@ -158,12 +172,12 @@ def _deferred_changes(rollout: ServiceRollout) -> list[SecretChange]:
     return [
         SecretChange(version, record)
         for version in rollout.versions
-        if (record := version.never_run_by(rollout.service.id))
+        if (record := version.never_run_record(rollout.service.id))
     ]
 
 
 def _resume_deferred(rollout: ServiceRollout, deferred: _Changes) -> RolloutStatus:
-    reopened = [records.reopen(rollout, change) for change in deferred]
+    reopened = [records.reopen_record(rollout, change) for change in deferred]
     changes = (*reopened, *rollout.status.changes)
     return replace(rollout.status, phase=Phase.PROGRESSING, changes=changes, in_flight=True)
 
@@ -177,7 +191,7 @@ def _is_unrecorded_rollback(rollout: ServiceRollout) -> bool:
     if not rollout.updating or service.update in ROLLED_BACK or service.previous is None:
         return False
     for version_id in service.previous - service.secret_ids:
-        version = rollout.context.swarm.mirror_by_id.get(version_id)
+        version = rollout.context.swarm.version_by_id.get(version_id)
         if version and version.is_quarantined_for(service.id):
             return True
     return False
@@ -195,11 +209,13 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
         return Phase.BUSY
     if service.update == UpdateState.ROLLBACK_STARTED:
         return Phase.ROLLING_BACK
-    if service.reruns:
-        conditions.report_exit(rollout)
+    if service.update_would_rerun:
+        conditions.report_exited_service(rollout)
         return Phase.IDLE
     if _is_paused_for_regular_exit(rollout):
-        rollout.wake_updater = wake_of(service, observed, timestamp(service.update_started))
+        rollout.wake_updater = wake_updater_action(
+            service, observed, timestamp(service.update_started)
+        )
 
     if service.update != UpdateState.ROLLBACK_PAUSED and _is_recovering(rollout):
         for version in rollout.versions:
@@ -208,7 +224,7 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
     else:
         conditions.report_health(rollout)
     conditions.report_job_at_zero(rollout)
-    return Phase.DEFERRED if deferred else _resting_phase(rollout)
+    return Phase.DEFERRED if deferred else _phase_at_rest(rollout)
 
 
 def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
@@ -217,30 +233,32 @@ def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
     Until the update is resumed, no version bakes, and the former one remains a rollback target.
     """
     service, context = rollout.service, rollout.context
-    if service.update != UpdateState.PAUSED or not exited_regularly(service, rollout.observed):
+    if service.update != UpdateState.PAUSED or not blamed_task_exited_regularly(
+        service, rollout.observed
+    ):
         return False
-    if not all(version.may_be_followed for version in rollout.versions):
+    if not all(version.is_rollout_complete for version in rollout.versions):
         return True
-    former = map(context.swarm.mirror_by_id.get, service.returns_to - service.secret_ids)
+    former = map(context.swarm.version_by_id.get, service.rollback_secret_ids - service.secret_ids)
     return any(version and version.instance == context.instance for version in former)
 
 
 def _is_recovering(rollout: ServiceRollout) -> bool:
     """Return whether missing tasks are on their way; Swarm may report completion before that."""
-    if not rollout.unhealthy:
+    if not rollout.lacks_tasks_outside_update:
         return False
     is_in_time = rollout.context.now < rollout.overdue_at or rollout.is_scaling_up
-    return is_in_time and rollout.history.is_coming_back()
+    return is_in_time and rollout.history.is_missing_task_on_its_way()
 
 
-def _resting_phase(rollout: ServiceRollout) -> Phase:
+def _phase_at_rest(rollout: ServiceRollout) -> Phase:
     """Return the phase of a service that has no open or deferred rollout, and no update."""
     bindings = rollout.bindings.values()
     if any(binding.is_rollback and not binding.swap for binding in bindings):
         return Phase.FAILED  # it must leave a version, and has no rollback target
     if _reports_any(rollout, Reason.BAKING, Reason.VERIFYING):
         return Phase.BAKING  # on a candidate that a stack deploy gave it
-    if any(binding.swap for binding in bindings) and records.latest_block(rollout):
+    if any(binding.swap for binding in bindings) and records.latest_blocked_rollout(rollout):
         return Phase.BLOCKED  # it waits for the retry
     return Phase.IDLE
 
@@ -255,9 +273,9 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
     if leaving and _failure_message(rollout, status.changes):
-        staying = _without_baked(rollout, staying)
+        staying = _without_already_baked(rollout, staying)
     if not staying:
-        in_flight = _rejected_update_goes_on(rollout)
+        in_flight = _is_rejected_update_running(rollout)
         return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=in_flight)
 
     forward = [change for change in staying if not bindings[change.secret].is_rollback]
@@ -273,29 +291,31 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     return _report_progressing(rollout, forward)
 
 
-def _without_baked(rollout: ServiceRollout, changes: _Changes) -> list[SecretChange]:
+def _without_already_baked(rollout: ServiceRollout, changes: _Changes) -> list[SecretChange]:
     """Leave out the changes that lacked only their proof when another secret's update came.
 
     That update is rolled back first. They get a verdict if the service then goes on failing.
     """
     settings = rollout.context.rollout
     latest = max(rollout.status.changes, key=lambda change: change.record.index).record
-    has_proof = settings.awaits_check(rollout.service.unhealthy_after)
+    has_proof = settings.health_proof_outlasts_bake(rollout.service.unhealthy_after)
     # A health stop is what their proof was waiting for.
     tasks = rollout.observed.progress.starts.tasks
     was_stopped = any(task.exited_with_0 or task.was_unhealthy for task in tasks)
     if latest.back or was_stopped or not has_proof:
         return list(changes)
-    return [c for c in changes if moment(c.record.at) + settings.bake > moment(latest.at)]
+    return [
+        c for c in changes if parse_seconds(c.record.at) + settings.bake > parse_seconds(latest.at)
+    ]
 
 
-def _has_baked_after_all(rollout: ServiceRollout) -> bool:
-    if not rollout.service.desired_tasks or rollout.service.exits:
+def _has_baked_despite_quarantine(rollout: ServiceRollout) -> bool:
+    if not rollout.service.desired_tasks or rollout.service.runs_to_completion:
         return False
     return rollout.baked and not _failure_message(rollout, rollout.status.changes)
 
 
-def _rejected_update_goes_on(rollout: ServiceRollout) -> bool:
+def _is_rejected_update_running(rollout: ServiceRollout) -> bool:
     """Return whether Swarm still rolls out what an operator or another service rejected (I7)."""
     changes = rollout.status.changes
     by_operator = all(change.version.rolled_back for change in changes)
@@ -321,9 +341,9 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
 def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether all tasks have exited with 0, and none was up before the rollout either."""
     service = rollout.service
-    if service.declared is not None or not service.completed:
+    if service.configured_kind is not None or not service.completed:
         return False
-    if verdict.crashed_before(rollout, changes):
+    if verdict.crashed_before_update(rollout, changes):
         return True  # the update may have met one of its failing attempts while that ran
     return all(change.record.untried or change.record.unhealthy for change in changes)
 
@@ -332,11 +352,11 @@ def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStat
     """Record a rollout that is blocked or has failed; return None while it may still succeed."""
     service, observed = rollout.service, rollout.observed
     if _may_be_a_finished_job(rollout, changes):
-        conditions.report_exit(rollout)  # no verdict: a rollback would run it again
+        conditions.report_exited_service(rollout)  # no verdict: a rollback would run it again
         return replace(rollout.status, phase=Phase.FAILED, baked_at=None)
 
     latest = max(changes, key=lambda change: change.record.index)
-    rollout.wake_updater = wake_of(service, observed, latest.record.at)
+    rollout.wake_updater = wake_updater_action(service, observed, latest.record.at)
     if observed.progress.runs.early:
         rollout.wake_updater = None  # its runs are too short, so no further task should get it
     if rollout.wake_updater:
@@ -344,13 +364,15 @@ def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStat
 
     failure = _failure_message(rollout, changes)
     was_blocked = any(change.version.block_for(service.id) for change in changes)
-    hindrance = hindrance_of(service, observed, was_blocked, failure)
-    if hindrance and not is_excused(service, observed):
+    hindrance = start_obstacle_of(service, observed, was_blocked, failure)
+    if hindrance and not is_paused_without_failure(service, observed):
         # A process that never started is no evidence against a version, so this comes first.
         return _record_blocked(rollout, changes, hindrance)
     if failure:
-        verdict.judge(
-            verdict.Failure(rollout, _without_baked(rollout, changes) or changes, failure)
+        verdict.judge_failed_update(
+            verdict.FailedUpdate(
+                rollout, _without_already_baked(rollout, changes) or changes, failure
+            )
         )
         return replace(rollout.status, phase=Phase.FAILED, baked_at=None)
     return None
@@ -360,24 +382,27 @@ def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
     """Return why the rollout has failed; empty while it may still succeed."""
     service, observed, context = rollout.service, rollout.observed, rollout.context
     progress = observed.progress
-    if service.update in PAUSED and not is_excused(service, observed):
-        return f"Swarm stopped the update ({service.update_message}){progress.words}"
-    if (exits := _exits_message(rollout)) and not _may_lose_task(rollout, changes):
+    if service.update in PAUSED and not is_paused_without_failure(service, observed):
+        return f"Swarm stopped the update ({service.update_message}){progress.error_suffix}"
+    if (exits := _exits_message(rollout)) and not _tolerates_task_exit(rollout, changes):
         return exits
     unfinished = progress.lacks_tasks or progress.stale
-    if unfinished and not time_left(service, observed.watch, context.rollout):
-        return f"no new task became healthy in {context.rollout.timeout:g} s; {progress.story}"
+    if unfinished and not seconds_until_timeout(service, observed.watch, context.rollout):
+        return (
+            f"no new task became healthy in {context.rollout.timeout:g} s; "
+            f"{progress.text_with_error}"
+        )
     version_ids = [change.version.id for change in changes]
-    return refused_login(service, version_ids, context) or observed.refuted
+    return own_login_refusal(service, version_ids, context) or observed.refuted
 
 
 def _exits_message(rollout: ServiceRollout) -> str:
     """Return how the tasks have failed to stay up; empty if they have not."""
     watch, progress = rollout.observed.watch, rollout.observed.progress
-    if watch.died or (watch.crashed_at and rollout.history.has_given_up()):
-        return f"a task did not stay up on it{progress.words}"
+    if watch.died or (watch.crashed_at and rollout.history.has_swarm_given_up()):
+        return f"a task did not stay up on it{progress.error_suffix}"
     if watch.keeps_vanishing:
-        return VANISHING
+        return VANISHING_TASKS_MESSAGE
     if progress.runs.early:
         usual = progress.runs.usual
         return (
@@ -387,7 +412,7 @@ def _exits_message(rollout: ServiceRollout) -> str:
     return ""
 
 
-def _may_lose_task(rollout: ServiceRollout, changes: _Changes) -> bool:
+def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the death of a good task does not fail the rollout."""
     if any(change.record.untried for change in changes):
         # It was just scaled up, and its database may be starting too. Repeated crashes make the
@@ -397,14 +422,14 @@ def _may_lose_task(rollout: ServiceRollout, changes: _Changes) -> bool:
     # The same tasks carry all open changes, so the others recover along with an undecided one.
     undecided = any(
         change.version.is_undecided_for(rollout.service.id)
-        or recovery.is_tried_in_place(rollout, rollout.bindings[change.secret])
+        or recovery.is_tried_despite_due_rollback(rollout, rollout.bindings[change.secret])
         for change in rollout.status.changes
     )
     return (proven or undecided) and rollout.baked  # it has recovered since
 
 
 def _record_blocked(
-    rollout: ServiceRollout, changes: _Changes, hindrance: Hindrance
+    rollout: ServiceRollout, changes: _Changes, hindrance: StartObstacle
 ) -> RolloutStatus:
     """Hold a rollout whose tasks do not start, and mark its versions as blocked."""
     service = rollout.service
@@ -417,31 +442,33 @@ def _record_blocked(
 
     notes_before = len(rollout.notes)
     for change in changes:
-        rollout.hold(rollout.bindings[change.secret].held(hindrance.reason, hindrance.why))
-        if not _may_be_rollback_from_block(rollout, change):
+        rollout.hold_rollout(
+            rollout.bindings[change.secret].make_hold(hindrance.reason, hindrance.why)
+        )
+        if not _may_be_rollback_of_blocked(rollout, change):
             rolls_back = _rollback_helps(service, change, hindrance)
-            records.block(rollout, change.version, hindrance, back=rolls_back)
+            records.mark_blocked(rollout, change.version, hindrance, back=rolls_back)
     # The service counts towards max_in_flight until its block is written (I7).
     return replace(rollout.status, phase=Phase.BLOCKED, in_flight=len(rollout.notes) > notes_before)
 
 
-def _may_be_rollback_from_block(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _may_be_rollback_of_blocked(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether another version has the latest block, and no retry has begun."""
-    latest = records.latest_block(rollout)
+    latest = records.latest_blocked_rollout(rollout)
     if latest is None:
         return False
     version, block = latest
     return version != change.version and not block.again
 
 
-def _rollback_helps(service: Service, change: SecretChange, hindrance: Hindrance) -> bool:
+def _rollback_helps(service: Service, change: SecretChange, hindrance: StartObstacle) -> bool:
     """Return whether a rollback can remove the cause of a block."""
-    if not change.is_intact(service):
+    if not change.matches_task_template(service):
         return False  # somebody else changed the task template
     if change.record.untried:
         return False  # scaling up started these tasks, not the bridge's update
     # If no node takes any task, Swarm would never place those that waited through a rollback.
-    return not hindrance.no_room
+    return not hindrance.no_node_fits
 
 
 def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) -> RolloutStatus:
@@ -449,12 +476,12 @@ def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) 
     now, settled_at = rollout.context.now, rollout.observed.settled_at
     for change in changes:
         if baked_at <= now:
-            records.close(rollout, change)
+            records.close_record(rollout, change)
             reason, message = Reason.CONVERGED, "every task runs it and has stayed up"
             if rollout.service.is_job or not rollout.service.desired_tasks:
                 message = "its spec has it, and no task has run on it yet"
         else:
-            reason, message = rollout.observed.baking
+            reason, message = rollout.observed.bake_status
         rollout.report(change.secret, State.ROLLING, reason, message)
     rollout.wake.append(settled_at)
     in_flight = now < settled_at
@@ -468,16 +495,20 @@ def _report_progressing(rollout: ServiceRollout, changes: _Changes) -> RolloutSt
     if rollout.wake_updater:
         reason, message = rollout.wake_updater.reason, rollout.wake_updater.why
     else:
-        reason, message = Reason.ROLLING, progress.story
+        reason, message = Reason.ROLLING, progress.text_with_error
     for change in changes:
         rollout.report(change.secret, State.ROLLING, reason, message)
 
-    rollout.wake.append(context.now + time_left(service, watch, context.rollout))
-    if progress.only_ending and service.update not in UNFINISHED:
+    rollout.wake.append(context.now + seconds_until_timeout(service, watch, context.rollout))
+    if progress.awaits_only_old_task_stop and service.update not in UNFINISHED:
         # No event announces that the last old task has stopped.
-        rollout.wake.append(end_looked_for_at(service, watch, context.now))
+        rollout.wake.append(next_task_stop_check_at(service, watch, context.now))
 
     only_rollbacks = all(change.record.back for change in changes)
     if only_rollbacks or service.update == UpdateState.ROLLBACK_STARTED:
         return replace(rollout.status, phase=Phase.ROLLING_BACK, in_flight=True)
     return replace(rollout.status, phase=Phase.PROGRESSING, in_flight=True)
+
+
+# Former names, which are released.
+assess = assess_service

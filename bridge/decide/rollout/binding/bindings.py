@@ -10,22 +10,22 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.damage import (
-    Damage,
-    damage_of,
+    SpecDamage,
     dangling_references,
     forgotten_version_ids,
     repair_versions,
+    spec_damage_of,
 )
 from bridge.decide.rollout.binding.rollback import (
     Rollback,
-    awaits_verdict_of_try,
-    no_target_message,
+    awaits_verdict_on_suspect,
+    no_rollback_target_message,
     rollback_target,
-    steps_without_target,
+    steps_without_rollback_target,
 )
-from bridge.decide.services.files import Files, files_of, obstacle
+from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
 from bridge.decide.services.outage import may_end_outage
-from bridge.decide.versions.target import Target, is_to_be_replaced
+from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
     Step,
     Steps,
@@ -36,17 +36,17 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import SECRET
-from bridge.model.stored.marks import FAILURES
+from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.allowed import Allowance, forbidden_change
 from bridge.model.swarm.service import Reference, Service
-from bridge.model.swarm.spec import Raw, Swap, moved
+from bridge.model.swarm.spec import RawReference, Swap, references_after_swap
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
 
-_WITHHELD = {
+_REASON_BY_DELETION = {
     Deletion.DELETED: Reason.VERSION_DELETED,
     Deletion.DESTROYED: Reason.VERSION_DESTROYED,
     Deletion.NONE: Reason.NO_WAY_BACK,
@@ -72,14 +72,14 @@ class Binding:
         is_repair: Whether ``wanted`` mends that damage, and is nothing new to the service.
         repair: The change to the last good version, which takes this one's place if it is held.
         postponed: The held change to a newer version, if this rollback or repair takes its place.
-        ends_outage: Whether no task stays up, and ``wanted`` has failed without a verdict.
+        may_end_outage: Whether no task stays up, and ``wanted`` has failed without a verdict.
     """
 
     service: Service
-    target: Target
+    target: SecretTarget
     current: SecretVersion | None
     wanted: SecretVersion | None
-    files: Files
+    files: ServiceFiles
     swap: Swap | None = None
     hold: Hold | None = None
     back: str = ""
@@ -87,11 +87,11 @@ class Binding:
     ends: str = ""
     on_alias: bool = False
     unknown_alias: str | None = None
-    damage: Damage | None = None
+    damage: SpecDamage | None = None
     is_repair: bool = False
     repair: Binding | None = None
     postponed: Binding | None = None
-    ends_outage: bool = False
+    may_end_outage: bool = False
 
     @property
     def name(self) -> str:
@@ -126,55 +126,63 @@ class Binding:
         return self.expiry_reason or ""
 
     @property
-    def has_ended(self) -> bool:
+    def has_invalid_credential(self) -> bool:
         """Whether the credential in the service's spec is retired, revoked or expired."""
         return self.current is not None and self.current.id in self.target.ended
 
+    has_ended = has_invalid_credential  # released name
+
     @property
-    def may_be_lost(self) -> bool:
+    def credential_may_be_lost(self) -> bool:
         """Whether the credential in the spec awaits a lookup, which comes within seconds."""
         hold = self.target.unproven.get(self.current.id) if self.current else None
         return hold is not None and hold.reason == Reason.LOOKING_AGAIN
 
-    @property
-    def dangling(self) -> bool:
-        """Whether the spec names a Docker secret that is gone, as after Swarm's rollback."""
-        return self.damage == Damage.REMOVED_SECRET
+    may_be_lost = credential_may_be_lost  # released name
 
     @property
-    def lost(self) -> bool:
+    def names_removed_secret(self) -> bool:
+        """Whether the spec names a Docker secret that is gone, as after Swarm's rollback."""
+        return self.damage == SpecDamage.REMOVED_SECRET
+
+    @property
+    def has_lost_file(self) -> bool:
         """Whether the service has lost the file: by a stack deploy, or with its Docker secret."""
         if self.files.references:
-            return self.dangling
+            return self.names_removed_secret
         service_id = self.service.id
         return any(
-            version.rolled(service_id) and not version.is_quarantined_for(service_id)
-            for version in self.target.own
+            version.finished_rollout_to(service_id) and not version.is_quarantined_for(service_id)
+            for version in self.target.all_versions
         )
 
+    lost = has_lost_file  # released name
+
     @property
-    def leaked(self) -> bool:
+    def has_leaked_credential(self) -> bool:
         """Whether an operator wants the current credential revoked at once."""
         return bool(self.current and self.current.leased and self.current.leased.at_once)
+
+    leaked = has_leaked_credential  # released name
 
     @property
     def cannot_wait(self) -> bool:
         """Whether the service fails, or soon will, without this change.
 
-        Kept for programs that call it. The gates ask ``exemptions.passes``.
+        Kept for programs that call it. The gates ask ``exemptions.is_exempt_from``.
         """
-        return self.is_rollback or self.is_expiring or self.lost
+        return self.is_rollback or self.is_expiring or self.has_lost_file
 
     @property
     def candidate(self) -> SecretVersion | None:
         """The version that the service moves forward to, unless that is already good."""
         if not self.swap or self.is_rollback:
             return None
-        if self.wanted is None or self.wanted.may_be_followed:
+        if self.wanted is None or self.wanted.is_rollout_complete:
             return None
         return self.wanted
 
-    def held(
+    def make_hold(
         self,
         reason: Reason,
         message: str,
@@ -195,9 +203,11 @@ class Binding:
             steps=steps,
         )
 
+    held = make_hold  # released name
+
 
 def bindings_by_service(
-    targets: Sequence[Target], apply_fields: frozenset[str], context: Context
+    targets: Sequence[SecretTarget], apply_fields: frozenset[str], context: Context
 ) -> dict[str, dict[str, Binding]]:
     """Bind each secret to the services that are listed for it, or that refer to it.
 
@@ -208,20 +218,24 @@ def bindings_by_service(
         The bindings by the service's id, then by the secret's name.
     """
     swarm = context.swarm
-    unmapped = frozenset(v.id for versions in context.unmapped.values() for v in versions)
-    strays = grouped(((s.labels.get(INSTANCE), s.labels[SECRET]), s.id) for s in swarm.strays)
+    unmapped = frozenset(
+        v.id for versions in context.unconfigured_versions.values() for v in versions
+    )
+    strays = grouped(
+        ((s.labels.get(INSTANCE), s.labels[SECRET]), s.id) for s in swarm.orphaned_parts
+    )
     by_service: dict[str, dict[str, Binding]] = {}
     for target in targets:
         secret = target.secret
-        own = {version.id: version for version in target.own}
+        own = {version.id: version for version in target.all_versions}
         own_ids = own.keys() | strays.get((context.instance, secret.name), ())
         own_ids.update(alias.id for alias in _unknown_aliases(target, context))
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         unlisted_ids = own_ids.union(forgotten_version_ids(target, swarm))
         has_failures = any(version.quarantined or version.failed for version in target.mirrors)
-        for service in _users(unlisted_ids, listed, swarm):
-            files = files_of(
+        for service in _services_using(unlisted_ids, listed, swarm):
+            files = service_files_of(
                 service,
                 secret.name,
                 listed.get(service.name, ()),
@@ -233,18 +247,20 @@ def bindings_by_service(
             )
             binding = _bind(service, target, own, files, swarm, secret.name in apply_fields)
             entries = listed.get(service.name, ())
-            binding = _with_alias(_hold_forbidden(binding, entries, context), context)
-            if damage := damage_of(service, target, binding.current, files, context):
+            binding = _with_alias_state(_hold_if_guard_forbids(binding, entries, context), context)
+            if damage := spec_damage_of(service, target, binding.current, files, context):
                 binding = _with_repair(replace(binding, damage=damage), files, entries, context)
             if has_failures:
-                binding = _with_outage(binding, files, context)
+                binding = _with_outage_repair(binding, files, context)
             by_service.setdefault(service.id, {})[secret.name] = binding
     for bindings in by_service.values():
-        bindings.update(hold_conflicts(bindings, swarm))
+        bindings.update(hold_conflicting_files(bindings, swarm))
     return by_service
 
 
-def _users(secret_ids: Iterable[str], names: Iterable[str], swarm: SwarmView) -> Iterable[Service]:
+def _services_using(
+    secret_ids: Iterable[str], names: Iterable[str], swarm: SwarmView
+) -> Iterable[Service]:
     """Return the services that refer to one of the Docker secrets, or have one of the names."""
     users = {}
     for secret_id in secret_ids:
@@ -256,7 +272,9 @@ def _users(secret_ids: Iterable[str], names: Iterable[str], swarm: SwarmView) ->
     return users.values()
 
 
-def _hold_forbidden(binding: Binding, files: tuple[FileFields, ...], context: Context) -> Binding:
+def _hold_if_guard_forbids(
+    binding: Binding, files: tuple[FileFields, ...], context: Context
+) -> Binding:
     """Hold new or changed files that a guard would refuse, with the service's whole update (I8).
 
     The rules allow every swap between versions, and every rollback to a recorded baseline.
@@ -277,33 +295,39 @@ def _hold_forbidden(binding: Binding, files: tuple[FileFields, ...], context: Co
         present=before,
         docker_secrets=context.swarm.secret_by_id,
     )
-    after = list(map(Reference.read, moved(references, swap)))
+    after = list(map(Reference.read, references_after_swap(references, swap)))
     if forbidden := forbidden_change(before, after, [allowance]):
-        hold = binding.held(Reason.NOT_OWNED, f"{binding.service.name}: {forbidden}")
+        hold = binding.make_hold(Reason.NOT_OWNED, f"{binding.service.name}: {forbidden}")
         return replace(binding, swap=None, hold=hold)
     return binding
 
 
 def _with_repair(
-    binding: Binding, files: Files, entries: tuple[FileFields, ...], context: Context
+    binding: Binding, files: ServiceFiles, entries: tuple[FileFields, ...], context: Context
 ) -> Binding:
     """Mark the change of a broken spec as its repair, or else add one to the last good version."""
     current, wanted, swarm = binding.current, binding.wanted, context.swarm
-    if binding.dangling and binding.swap and current and wanted and wanted.order == current.order:
+    if (
+        binding.names_removed_secret
+        and binding.swap
+        and current
+        and wanted
+        and wanted.order == current.order
+    ):
         return replace(binding, is_repair=True)  # the same value, from its alias or mirrored again
     unchanged = replace(binding, files=files, swap=None, hold=None, is_repair=True)
     for version in repair_versions(binding.service, binding.target, current):
         if version == wanted and binding.swap:
             return replace(binding, is_repair=True)
-        if not _may_replace_change(unchanged, version, swarm):
+        if not _may_get_other_version(unchanged, version, swarm):
             continue
         repair = _bind_forward(replace(unchanged, wanted=version), version, swarm, alone=False)
-        if _hold_forbidden(repair, entries, context).swap:
+        if _hold_if_guard_forbids(repair, entries, context).swap:
             return replace(binding, repair=replace(repair, postponed=binding))
     return binding
 
 
-def _with_outage(binding: Binding, files: Files, context: Context) -> Binding:
+def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context) -> Binding:
     """Mark the change that may end an outage, or add one for the case that this one is held."""
     service, target = binding.service, binding.target
     if binding.is_rollback or binding.repair:
@@ -312,31 +336,31 @@ def _with_outage(binding: Binding, files: Files, context: Context) -> Binding:
         if not may_end_outage(version, service, context) or target.why_withheld(version):
             continue
         if version == binding.wanted:
-            return replace(binding, ends_outage=bool(binding.swap))
+            return replace(binding, may_end_outage=bool(binding.swap))
         if binding.damage or target.secret.leased:
             break  # the wanted version passes the holds by itself
         # A newer version comes first, but may wait for a window or an approval.
         earlier = replace(binding, files=files, swap=None, hold=None, wanted=version)
-        if version.has_a_try_left(service.id) and _may_replace_change(
+        if version.has_a_try_left(service.id) and _may_get_other_version(
             earlier, version, context.swarm
         ):
             repair = _bind_forward(earlier, version, context.swarm, alone=True)
-            return replace(binding, repair=replace(repair, ends_outage=True, postponed=binding))
+            return replace(binding, repair=replace(repair, may_end_outage=True, postponed=binding))
     return binding
 
 
-def _may_replace_change(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
+def _may_get_other_version(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a broken service may get a version other than the wanted one."""
     if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
     if binding.is_expiring and version.id in binding.target.urgent:
         return False  # the service would have to leave that credential at once too
-    if _stays(binding, version) and not binding.dangling:
+    if _keeps_current_version(binding, version) and not binding.names_removed_secret:
         return False
     return _obstacle_hold(binding, version, swarm) is None
 
 
-def _with_alias(binding: Binding, context: Context) -> Binding:
+def _with_alias_state(binding: Binding, context: Context) -> Binding:
     configured = binding.target.secret.aliases
     if not configured:
         return binding
@@ -347,7 +371,7 @@ def _with_alias(binding: Binding, context: Context) -> Binding:
     return replace(binding, on_alias=not ids.isdisjoint(named), unknown_alias=next(unknown, None))
 
 
-def _unknown_aliases(target: Target, context: Context) -> list[Alias]:
+def _unknown_aliases(target: SecretTarget, context: Context) -> list[Alias]:
     """Return the configured aliases that hold no known version. Their services get a version."""
     swarm, secret = context.swarm, target.secret
     aliases = swarm.aliases_of(context.instance, secret.name) if secret.aliases else ()
@@ -357,9 +381,9 @@ def _unknown_aliases(target: Target, context: Context) -> list[Alias]:
 
 def _bind(
     service: Service,
-    target: Target,
+    target: SecretTarget,
     own: Mapping[str, SecretVersion],
-    files: Files,
+    files: ServiceFiles,
     swarm: SwarmView,
     apply_fields: bool,
 ) -> Binding:
@@ -368,43 +392,49 @@ def _bind(
     ids = {ref.secret_id for ref in references}
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
     suspect = target.suspect_for(service.id)
-    wanted = suspect or target.for_service(service.id)
+    wanted = suspect or target.version_for_service(service.id)
     if current and _keeps_present_version(current, wanted, target, service):
         wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
-        return _bind_rollback(binding, Files(references=references), current, rollback)
-    if wanted is None or _stays(binding, wanted):
+        return _bind_rollback(binding, ServiceFiles(references=references), current, rollback)
+    if wanted is None or _keeps_current_version(binding, wanted):
         warning = _templating_warning(binding, None, swarm) if target.create else ""
-        return replace(binding, files=Files(references=references), hold=files.hold, ends=warning)
+        return replace(
+            binding, files=ServiceFiles(references=references), hold=files.hold, ends=warning
+        )
     if withheld := _bind_withheld(binding, wanted):
         return withheld
     if hold := _obstacle_hold(binding, wanted, swarm):
         return replace(binding, hold=hold)
-    if _has_only(wanted, ids, files, swarm) and not _files_change_now(files, wanted, apply_fields):
+    if _has_only_version(wanted, ids, files, swarm) and not _needs_file_update_now(
+        files, wanted, apply_fields
+    ):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
 
 
 def _keeps_present_version(
-    current: SecretVersion, wanted: SecretVersion | None, target: Target, service: Service
+    current: SecretVersion, wanted: SecretVersion | None, target: SecretTarget, service: Service
 ) -> bool:
     """Return whether a service should have its present version instead of ``wanted``."""
-    if awaits_verdict_of_try(current, service) and current in target.mirrors:
+    if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
         return True  # any write would replace the suspect's one try
     if wanted is None or wanted is target.mirrors[0] or current not in target.mirrors:
         return False
     # If an adoption keeps newer versions from the service, ``wanted`` is outdated itself. An update
     # to it would only undo somebody's choice of another hand-made version.
-    marked_ids = target.adoption_marks_for(service.id)
+    marked_ids = target.ids_quarantined_by_adoption(service.id)
     if current.is_quarantined_for(service.id) and current.id not in marked_ids:
         return False  # the service must leave it
     return any(v.id in marked_ids and wanted.order < v.order for v in target.mirrors)
 
 
-def _has_only(version: SecretVersion, ids: set[str], files: Files, swarm: SwarmView) -> bool:
+def _has_only_version(
+    version: SecretVersion, ids: set[str], files: ServiceFiles, swarm: SwarmView
+) -> bool:
     """Return whether a service with the versions ``ids`` has no other, nor an unknown alias."""
-    if any(ref.file in version.available for ref in dangling_references(files, swarm)):
+    if any(ref.file in version.available_files for ref in dangling_references(files, swarm)):
         return False  # an alias has the bytes of the Docker secret that is gone
     has_unknown = any(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references)
     return ids == {version.id} and not has_unknown
@@ -418,19 +448,19 @@ def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
         return None
     # A skipped service counts as having the version, though it may lack some of its files.
     present_files = {reference.file for reference in service.references_to([wanted.id])}
-    if present_files and present_files.issuperset(binding.files.needs.values()):
+    if present_files and present_files.issuperset(binding.files.needed_files.values()):
         return None
-    references = service.references_to(version.id for version in target.own)
-    binding = replace(binding, files=Files(references=references))
+    references = service.references_to(version.id for version in target.all_versions)
+    binding = replace(binding, files=ServiceFiles(references=references))
     if wanted != target.mirrors[0]:
         return binding  # a newer version is quarantined, and a hold would hide that
-    reason = _WITHHELD[target.deletion_of(wanted)]
+    reason = _REASON_BY_DELETION[target.deletion_of(wanted)]
     if wanted.is_gone and wanted.quarantined:
         reason = Reason.FAILED_ELSEWHERE  # it is not mirrored again before a ``retry``
     elif wanted.is_gone and (target.create or target.secret.leased):
-        hold = binding.held(Reason.LOOKING_AGAIN, f"{why}, and is replaced", waits=True)
+        hold = binding.make_hold(Reason.LOOKING_AGAIN, f"{why}, and is replaced", waits=True)
         return replace(binding, hold=hold)
-    return replace(binding, hold=binding.held(reason, f"{why}: no further service gets it"))
+    return replace(binding, hold=binding.make_hold(reason, f"{why}: no further service gets it"))
 
 
 def _bind_forward(
@@ -438,39 +468,45 @@ def _bind_forward(
 ) -> Binding:
     if missing := _missing_file_message(binding.files, wanted):
         secret = binding.target.secret
-        unconfigured = set(binding.files.needs.values()) - secret.content.by_file.keys()
+        unconfigured = set(binding.files.needed_files.values()) - secret.content.by_file.keys()
         steps = (Step(f"list {binding.service.name} below `services`"),) if unconfigured else ()
-        if binding.target.create and is_to_be_replaced(wanted, secret, swarm):
-            return replace(binding, hold=binding.held(Reason.LOOKING_AGAIN, missing, waits=True))
-        return replace(binding, hold=binding.held(Reason.CONTENT_CHANGED, missing, steps=steps))
-    swap = binding.files.swap(binding.name, wanted.id, wanted.docker_name, wanted.available)
+        if binding.target.create and needs_recreating(wanted, secret, swarm):
+            return replace(
+                binding, hold=binding.make_hold(Reason.LOOKING_AGAIN, missing, waits=True)
+            )
+        return replace(
+            binding, hold=binding.make_hold(Reason.CONTENT_CHANGED, missing, steps=steps)
+        )
+    swap = binding.files.swap_to(
+        binding.name, wanted.id, wanted.docker_name, wanted.available_files
+    )
     warning = _templating_warning(binding, wanted, swarm)
     return replace(binding, swap=swap, alone=alone, ends=warning)
 
 
-def _files_change_now(files: Files, version: SecretVersion, apply_fields: bool) -> bool:
+def _needs_file_update_now(files: ServiceFiles, version: SecretVersion, apply_fields: bool) -> bool:
     """Return whether a service that has the version is updated at once for its files."""
     if files.changes and apply_fields:
         return True  # an operator has requested it
     if not version.file:
         return False  # the secret has no ``files``
     present = {ref.target: ref.file for ref in files.references if ref.secret_id == version.id}
-    if files.needs.items() <= present.items():
+    if files.needed_files.items() <= present.items():
         return False
     # A target lacks its file, which an update can supply only if the version has it.
     return not _missing_file_message(files, version)
 
 
-def _missing_file_message(files: Files, version: SecretVersion) -> str:
+def _missing_file_message(files: ServiceFiles, version: SecretVersion) -> str:
     """Name a file that the service needs and the version lacks; empty if there is none."""
-    for target, file in files.needs.items():
-        if file not in version.available:
+    for target, file in files.needed_files.items():
+        if file not in version.available_files:
             needed = f"the file {file}" if file else f"one file for {target or version.secret}"
             return f"version {version.identity.version} does not have {needed}"
     return ""
 
 
-def _stays(binding: Binding, wanted: SecretVersion) -> bool:
+def _keeps_current_version(binding: Binding, wanted: SecretVersion) -> bool:
     """Return whether the service keeps its current version instead of getting ``wanted``.
 
     Only a quarantine or a block sends a service to an older version. After a restore of Vault, an
@@ -478,12 +514,12 @@ def _stays(binding: Binding, wanted: SecretVersion) -> bool:
     """
     current = binding.current
     if current and current in binding.target.mirrors:
-        return wanted.order < current.order or awaits_verdict_of_try(current, binding.service)
+        return wanted.order < current.order or awaits_verdict_on_suspect(current, binding.service)
     return current is not None and current.outlived and wanted.made_before(current)
 
 
 def _bind_rollback(
-    binding: Binding, files: Files, current: SecretVersion, rollback: Rollback
+    binding: Binding, files: ServiceFiles, current: SecretVersion, rollback: Rollback
 ) -> Binding:
     """Return the binding of a service that must be rolled back.
 
@@ -503,23 +539,26 @@ def _bind_rollback(
         message = f"{current.docker_name} is set aside ({rollback.why}), and {missing}"
         step = Step(f"configure the files of {binding.name} as they were then")
         steps = (step, *USUAL_STEPS[Reason.NO_WAY_BACK])
-        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message, steps=steps))
+        return replace(binding, hold=binding.make_hold(Reason.NO_WAY_BACK, message, steps=steps))
     if version is None and restore is None:
-        message = no_target_message(binding.service, binding.target, current, rollback.why)
-        steps = steps_without_target(binding.service, binding.target, current)
-        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message, steps=steps))
+        message = no_rollback_target_message(binding.service, binding.target, current, rollback.why)
+        steps = steps_without_rollback_target(binding.service, binding.target, current)
+        return replace(binding, hold=binding.make_hold(Reason.NO_WAY_BACK, message, steps=steps))
 
     if version:
-        swap = files.swap(
-            binding.name, version.id, version.docker_name, source.available if source else None
+        swap = files.swap_to(
+            binding.name,
+            version.id,
+            version.docker_name,
+            source.available_files if source else None,
         )
     else:  # the baseline is no single version: a hand-made secret, for example, or no file
         names = dict.fromkeys(ref["SecretName"] for ref in restore or ())
-        swap = files.swap(binding.name, "", ", ".join(names))
+        swap = files.swap_to(binding.name, "", ", ".join(names))
     return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
 
 
-def rollback_instead(binding: Binding, swarm: SwarmView) -> Binding | None:
+def fallback_rollback(binding: Binding, swarm: SwarmView) -> Binding | None:
     """Return the rollback that would be due without the newer versions.
 
     None unless the service has failed on its version, and has a rollback target.
@@ -528,14 +567,16 @@ def rollback_instead(binding: Binding, swarm: SwarmView) -> Binding | None:
     if (
         binding.is_rollback
         or current is None
-        or not current.is_quarantined_for(service.id, *FAILURES)
+        or not current.is_quarantined_for(service.id, *FAILURE_CAUSES)
     ):
         return None
     newer = {version.id for version in target.mirrors if current.order < version.order}
     rollback = rollback_target(service, replace(target, ended=target.ended | newer), current, swarm)
     if rollback is None:
         return None
-    files = Files(references=service.references_to(version.id for version in target.own))
+    files = ServiceFiles(
+        references=service.references_to(version.id for version in target.all_versions)
+    )
     unchanged = replace(binding, swap=None, hold=None, alone=False, ends="", postponed=binding)
     unchanged = replace(unchanged, is_repair=False, repair=None)
     change = _bind_rollback(unchanged, files, current, rollback)
@@ -546,13 +587,13 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
     """Hold for a file in the way, or for a newer secret that may be a version without labels."""
     if binding.files.hold or binding.target.current == wanted.identity:
         return binding.files.hold
-    own = {version.id for version in binding.target.own}
+    own = {version.id for version in binding.target.all_versions}
     for ref in binding.files.references:
         other = swarm.secret_by_id.get(ref.secret_id)
         if other is None or other.id in own or other.id in swarm.alias_by_id:
             continue
         if other.created > wanted.created:
-            return binding.held(
+            return binding.make_hold(
                 Reason.NOT_OWNED,
                 f"{binding.service.name} has {other.name}, which has no labels of a bridge and is"
                 f" newer than {wanted.docker_name}",
@@ -576,7 +617,7 @@ def _templating_warning(binding: Binding, version: SecretVersion | None, swarm: 
     return ""
 
 
-def hold_conflicts(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[str, Binding]:
+def hold_conflicting_files(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[str, Binding]:
     """Return the bindings whose new files collide with another secret's, each with a hold.
 
     Service labels can request such files. The engine would refuse the whole update, and so hold up
@@ -587,14 +628,14 @@ def hold_conflicts(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[st
     if not with_new_files or len(swaps) == 1:
         return {}
     service = bindings[swaps[0].secret].service
-    references: list[Raw] = [reference.write() for reference in service.references]
+    references: list[RawReference] = [reference.write() for reference in service.references]
     held = {}
     # Apply the swaps one by one. Those that keep their files come first, and are never held.
     for swap in sorted(swaps, key=lambda swap: swap.secret in with_new_files):
-        after = moved(references, swap)
+        after = references_after_swap(references, swap)
         hold = None
         if swap.secret in with_new_files:
-            hold = obstacle(service, swap, tuple(map(Reference.read, after)), swarm)
+            hold = file_conflict_hold(service, swap, tuple(map(Reference.read, after)), swarm)
         if hold:
             held[swap.secret] = replace(bindings[swap.secret], swap=None, hold=hold)
         else:

@@ -11,21 +11,21 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.versions.sealing import sealing_version
+from bridge.decide.versions.sealing import version_that_sealed_vault
 from bridge.model.advice.step import Command, Step
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import SEALED
 
-AFTERMATH = 600.0
+SEAL_WINDOW_AFTER_FAILURE = 600.0
 """Seconds after a failure in which an outage counts: the rollback restarts the service too."""
 
-_Bound = Mapping[str, Mapping[str, Binding]]
+_BindingsByService = Mapping[str, Mapping[str, Binding]]
 
 _STEPS = (
     Step("try again", Command("retry"), when="somebody is ready to unseal Vault"),
@@ -36,24 +36,30 @@ _STEPS = (
 )
 
 
-def note_seals(bound: _Bound, context: Context) -> Iterator[Annotate]:
+def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[Annotate]:
     """Label the versions during whose rollout to a Vault server Vault does not answer."""
     for service, bindings in _vault_services(bound, context):
-        if not any(_vault_is_away(binding, context) for binding in bindings.values()):
+        if not any(_is_vault_unreachable(binding, context) for binding in bindings.values()):
             continue
         for binding in bindings.values():
             for version in binding.target.mirrors:
                 if service.id not in version.sealed and _is_being_tried(version, service, context):
                     why = f"Vault is sealed or unreachable since {service.name} was rolled to it"
                     put = {SEALED + service.id: timestamp(context.now)}
-                    yield Annotate.on(version, reason=Reason.VAULT_UNREACHABLE, why=why, put=put)
+                    yield Annotate.for_version(
+                        version, reason=Reason.VAULT_UNREACHABLE, why=why, put=put
+                    )
 
 
-def held_after_seals(bound: _Bound, context: Context) -> dict[str, dict[str, Binding]]:
+def hold_vault_service_after_seal(
+    bound: _BindingsByService, context: Context
+) -> dict[str, dict[str, Binding]]:
     """Return the bindings, with their holds, of the services that wait for an operator."""
     held = {}
     for service, bindings in _vault_services(bound, context):
-        versions = (sealing_version(each.target.mirrors, service) for each in bindings.values())
+        versions = (
+            version_that_sealed_vault(each.target.mirrors, service) for each in bindings.values()
+        )
         sealing = {version.secret: version for version in versions if version}
         if sealing:
             first = sealing[min(sealing)]
@@ -65,7 +71,7 @@ def held_after_seals(bound: _Bound, context: Context) -> dict[str, dict[str, Bin
 
 
 def _vault_services(
-    bound: _Bound, context: Context
+    bound: _BindingsByService, context: Context
 ) -> Iterator[tuple[Service, Mapping[str, Binding]]]:
     for service_id, bindings in bound.items():
         service = context.swarm.service_by_id[service_id]
@@ -73,25 +79,25 @@ def _vault_services(
             yield service, bindings
 
 
-def _vault_is_away(binding: Binding, context: Context) -> bool:
+def _is_vault_unreachable(binding: Binding, context: Context) -> bool:
     if context.vault.inferred:
         return False  # Vault was not asked
-    answer = context.vault.at(binding.target.secret.source)
+    answer = context.vault.result_for(binding.target.secret.source)
     return isinstance(answer, Unreadable) and answer.reason == Reason.VAULT_UNREACHABLE
 
 
 def _is_being_tried(version: SecretVersion, service: Service, context: Context) -> bool:
     if version.is_gone:
         return False  # there is no Docker secret to label
-    if failure := version.stopped_at(service.id):
-        since = context.memory.since(version.id, moment(failure), context.now)
-        return context.now < since + AFTERMATH
+    if failure := version.failed_or_blocked_at(service.id):
+        since = context.memory.event_time(version.id, parse_seconds(failure), context.now)
+        return context.now < since + SEAL_WINDOW_AFTER_FAILURE
     return version.is_rolling_forward_to(service.id) and version.id in service.secret_ids
 
 
 def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
     """Hold any secret's change, even that of an expiring credential: each would restart Vault."""
-    if binding.is_rollback or binding.lost:
+    if binding.is_rollback or binding.has_lost_file:
         return binding  # Vault may not start at all without this change
     if binding.hold or _was_requested(binding, sealing):
         return binding
@@ -105,12 +111,14 @@ def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
     steps = (
         _STEPS if is_the_failed_secret else (Step(f"first take the steps for {sealing.secret}"),)
     )
-    return replace(binding, hold=binding.held(Reason.ROLL_FAILED, message, steps=steps))
+    return replace(binding, hold=binding.make_hold(Reason.ROLL_FAILED, message, steps=steps))
 
 
 def _was_requested(binding: Binding, sealing: SecretVersion) -> bool:
     """Return whether the change answers a ``rotate`` that came after the failure."""
     request = binding.wanted.asked if binding.swap and binding.wanted else None
-    if request is None or request.do != Do.ROTATE:
+    if request is None or request.do != RequestCommand.ROTATE:
         return False
-    return moment(request.at) > moment(sealing.stopped_at(binding.service.id) or "")
+    return parse_seconds(request.at) > parse_seconds(
+        sealing.failed_or_blocked_at(binding.service.id) or ""
+    )

@@ -11,17 +11,17 @@ from __future__ import annotations
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING
+from bridge.model.swarm.service import UPDATE_IN_PROGRESS
 
 
-def lift_adoption_marks(rollout: ServiceRollout) -> None:
+def lift_adoption_quarantines(rollout: ServiceRollout) -> None:
     """Drop the adoption's quarantine of each version that the service has come to run on."""
     service = rollout.service
     for binding in rollout.bindings.values():
         target, current = binding.target, binding.current
         if current is None or not current.quarantined:
             continue
-        if current.id not in target.adoption_marks_for(service.id):
+        if current.id not in target.ids_quarantined_by_adoption(service.id):
             continue
         # A rollback from the next version must return to this one, however young its tasks are.
         is_baseline = binding.swap is not None and not binding.is_rollback
@@ -32,10 +32,10 @@ def lift_adoption_marks(rollout: ServiceRollout) -> None:
 
 def _has_stayed_up_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
-    if service.update in MOVING:
+    if service.update in UPDATE_IN_PROGRESS:
         return False
     if service.is_job:
         return True  # none of its tasks stays up
     tasks = [task for task in rollout.observed.tasks if version.id in task.secret_ids]
-    rollout.wake_once_steady(tasks)
-    return rollout.has_stayed_up_in(tasks, service.desired_tasks)
+    rollout.wake_when_tasks_are_steady(tasks)
+    return rollout.have_tasks_stayed_up(tasks, service.desired_tasks)

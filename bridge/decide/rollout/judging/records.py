@@ -8,43 +8,50 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.exemptions import Gate, passes
-from bridge.decide.rollout.judging.recovery import awaits_recovery, count_of_tries
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
+from bridge.decide.rollout.judging.recovery import count_of_tries, is_retry_without_verdict
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.jobs import count_before_scaling
-from bridge.decide.rollout.situations.own_outage import was_up_at, was_up_mark
-from bridge.decide.services.guess import known_uptime
+from bridge.decide.rollout.situations.own_outage import last_up_before_update, was_up_label
 from bridge.decide.services.trials import irregular_exits
-from bridge.decide.services.unstarted import Hindrance
-from bridge.decide.services.workers import longest_run, usual_run
-from bridge.decide.versions.target import Target
+from bridge.decide.services.unstarted import StartObstacle
+from bridge.decide.services.worker_guess import longest_known_uptime
+from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, Tries, aside_label
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    RollRecord,
+    UndecidedTries,
+    quarantine_label_name,
+)
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.task_history import RECOVERED
-from bridge.model.text.times import moment, timestamp
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
-from bridge.model.versions.source import Ending
+from bridge.model.versions.source import InvalidatedBy
 
-REASONS = {
-    By.FAILURE: Reason.ROLL_FAILED,
-    By.SUSPECT: Reason.ROLL_FAILED,
-    By.SERVICE: Reason.SERVICE_UNHEALTHY,
-    By.OPERATOR: Reason.SET_ASIDE,
-    By.RESTORE: Reason.SUPERSEDED,
+REASON_BY_QUARANTINE_CAUSE = {
+    QuarantineCause.FAILURE: Reason.ROLL_FAILED,
+    QuarantineCause.SUSPECT: Reason.ROLL_FAILED,
+    QuarantineCause.SERVICE: Reason.SERVICE_UNHEALTHY,
+    QuarantineCause.OPERATOR: Reason.SET_ASIDE,
+    QuarantineCause.RESTORE: Reason.SUPERSEDED,
 }
 
 
-def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
+def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     """Yield the records that must precede the next update, unless they are written (I10)."""
     service, at = rollout.service, timestamp(rollout.context.now)
-    latest = latest_block(rollout)
-    run = usual_run(service, rollout.context, measure=_shows_usual_behaviour(rollout))
-    uptime = 0 if run else known_uptime(service, rollout.context)
+    latest = latest_blocked_rollout(rollout)
+    run = usual_run_seconds(service, rollout.context, measure=_has_only_trusted_versions(rollout))
+    uptime = 0 if run else longest_known_uptime(service, rollout.context)
     for binding in rollout.ready:
         version = binding.wanted
         if version is None:
@@ -52,8 +59,8 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
         record = _new_record(rollout, binding, version, run, uptime)
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
-        put = {ROLL + service.id: record.write(), **was_up_mark(rollout, binding)}
-        if latest and is_retry_of_block(binding):
+        put = {ROLL + service.id: record.write(), **was_up_label(rollout, binding)}
+        if latest and is_retry_of_blocked_rollout(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
             _, mark = latest
             retry = replace(mark, at=at, seen="", back=False, again=True)
@@ -61,33 +68,39 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
         if binding.alone:
             why = "its failure may have had another cause, so it is tried alone"
             suspect = Quarantine(
-                By.SUSPECT, at, why, tried=True, tries=_counted(rollout, binding, version)
+                QuarantineCause.SUSPECT,
+                at,
+                why,
+                tried=True,
+                tries=_tries_including_this_one(rollout, binding, version),
             )
-            put[aside_label(service.id)] = suspect.write()
+            put[quarantine_label_name(service.id)] = suspect.write()
         written = version.open_record(service.id)
         if binding.alone or not written or replace(written, at=at, uptime=record.uptime) != record:
             why = f"{service.name} is about to be rolled to it"
-            yield Annotate.on(version, reason=Reason.NEW_VERSION, why=why, put=put)
+            yield Annotate.for_version(version, reason=Reason.NEW_VERSION, why=why, put=put)
 
 
-def _counted(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> Tries | None:
+def _tries_including_this_one(
+    rollout: ServiceRollout, binding: Binding, version: SecretVersion
+) -> UndecidedTries | None:
     """Return a version's tries with the one that begins now."""
     service = rollout.service
     tries = version.tries_on(service.id)
-    if tries is None or not awaits_recovery(binding):
+    if tries is None or not is_retry_without_verdict(binding):
         return tries
-    return Tries(
+    return UndecidedTries(
         frame=service.frame,
         at=timestamp(rollout.context.now),
         count=count_of_tries(rollout) + 1,
-        on_healthy=tries.on_healthy + (not binding.ends_outage),
+        on_healthy=tries.on_healthy + (not binding.may_end_outage),
         is_late=tries.is_late,
     )
 
 
-def is_retry_of_block(binding: Binding) -> bool:
+def is_retry_of_blocked_rollout(binding: Binding) -> bool:
     """Return whether a change of a service with a blocked rollout counts as the retry of that."""
-    if not passes(Gate.BLOCKED, binding):
+    if not is_exempt_from(Gate.BLOCKED, binding):
         return True
     if binding.is_rollback or binding.wanted is None:
         return False
@@ -112,27 +125,29 @@ def _new_record(
     service, swarm = rollout.service, rollout.context.swarm
     replaced = _unproven_record(rollout, binding.current)
     inherited = None
-    if replaced and binding.current and _passes_on_baseline(replaced, binding.current):
+    if replaced and binding.current and _is_baseline_inherited(replaced, binding.current):
         inherited = replaced.before
     record = RollRecord(
         before=(),
         index=service.index,
         at=timestamp(rollout.context.now),
         frame=service.frame,
-        unhealthy=_fails_already(rollout, binding, version),
+        unhealthy=_fails_before_update(rollout, binding, version),
         started=service.update_started,
         baked=version.has_baked(service.id),
         run=run,
-        longest_run=longest_run(service, swarm) if run else 0.0,
+        longest_run=longest_run_seconds(service, swarm) if run else 0.0,
         uptime=uptime,
-        scaled_from=service.count if rollout.reruns else count_before_scaling(service, swarm),
+        scaled_from=service.count
+        if rollout.is_treated_as_job
+        else count_before_scaling(service, swarm),
     )
     if binding.is_rollback:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
         # no file at first, and that fact is kept.
         return replace(record, back=inherited != ())
-    if binding.ends_outage or awaits_recovery(binding):
-        record = replace(record, unhealthy=binding.ends_outage)
+    if binding.may_end_outage or is_retry_without_verdict(binding):
+        record = replace(record, unhealthy=binding.may_end_outage)
     elif replaced:
         record = replace(record, unhealthy=replaced.unhealthy)  # as it was before that rollout
     present = tuple(ref.recorded() for ref in binding.files.references)
@@ -140,17 +155,17 @@ def _new_record(
     return replace(record, before=before, repairs=_repairs_drift(binding, version))
 
 
-def _passes_on_baseline(record: RollRecord, version: SecretVersion) -> bool:
+def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
     """Return whether the next rollout inherits the baseline of an unproven one to this version."""
     if record.back:
         return False
-    if record.untried and version.may_be_followed:
+    if record.untried and version.is_rollout_complete:
         return False  # others proved it while this service had no task, so it is the baseline
     # Of a removed version only a copy of the record is left, and the guard trusts no copy.
     return not (record.before and version.removed)
 
 
-def _fails_already(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> bool:
+def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> bool:
     """Return whether a service fails before its update, so that a failure will prove nothing."""
     service, history, context = rollout.service, rollout.history, rollout.context
     interrupted = version.open_record(service.id)
@@ -158,12 +173,13 @@ def _fails_already(rollout: ServiceRollout, binding: Binding, version: SecretVer
         return True  # a deploy, or Swarm's rollback, has only brought back what failed before
     # Somebody else's update excuses missing tasks, but not a failure that has left none.
     is_down = history.is_down() and not rollout.status.changes
-    if not (rollout.unhealthy or is_down):
+    if not (rollout.lacks_tasks_outside_update or is_down):
         if version.leased or rollout.status.changes:
             return False
-        loop = history.loop_to_report(context.now)  # all tasks may be up between two crashes
-        return loop is not None and loop.latest.seen > context.now - RECOVERED
-    if not history.is_coming_back():
+        # all tasks may be up between two crashes
+        loop = history.failure_loop_to_report(context.now)
+        return loop is not None and loop.latest.seen > context.now - RECOVERY_PERIOD
+    if not history.is_missing_task_on_its_way():
         return True
     if rollout.is_scaling_up:
         return False
@@ -171,24 +187,28 @@ def _fails_already(rollout: ServiceRollout, binding: Binding, version: SecretVer
     return not (binding.on_alias and irregular_exits(service, version, context))
 
 
-def _shows_usual_behaviour(rollout: ServiceRollout) -> bool:
+def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
     """Return whether no version in the spec is in doubt, and so may be why tasks exit."""
     if rollout.status.changes:
         return False
-    return not any(b.is_rollback or b.has_ended or b.damage for b in rollout.bindings.values())
+    return not any(
+        b.is_rollback or b.has_invalid_credential or b.damage for b in rollout.bindings.values()
+    )
 
 
 def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
     """Return whether the update only restores a version that somebody took from the service."""
     service_id = binding.service.id
-    if binding.current == version or version.asked_of(service_id):
+    if binding.current == version or version.pending_request_for(service_id):
         return False
     record = version.open_record(service_id)
-    had_version = version.rolled(service_id) and not version.untried(service_id)
-    return bool(record and record.repairs) or had_version or binding.lost or binding.is_repair
+    had_version = version.finished_rollout_to(service_id) and not version.untried_record(service_id)
+    return (
+        bool(record and record.repairs) or had_version or binding.has_lost_file or binding.is_repair
+    )
 
 
-def was_sent_back(binding: Binding) -> bool:
+def has_lost_wanted_version(binding: Binding) -> bool:
     """Return whether a service was given the wanted version, and lost it again."""
     wanted, current, service_id = binding.wanted, binding.current, binding.service.id
     record = wanted.records.get(service_id) if wanted else None
@@ -197,12 +217,12 @@ def was_sent_back(binding: Binding) -> bool:
     if not record.done and record.index == binding.service.index:
         return False  # that update has yet to be sent
     # A record that predates an operator's request, or a failure, belongs to an earlier rollout.
-    mark = current.aside_for(service_id) if current and binding.is_rollback else None
+    mark = current.quarantine_for(service_id) if current and binding.is_rollback else None
     causes = (cause.at for cause in (mark, wanted.asked) if cause)
-    return all(moment(record.at) >= moment(at) for at in causes)
+    return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
-def reopen(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
+def reopen_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
     """Resume a deferred rollout, now that the service has tasks to judge it by."""
     service, version = rollout.service, change.version
     record = replace(change.record, at=timestamp(rollout.context.now), done="", unhealthy=False)
@@ -211,12 +231,12 @@ def reopen(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
     )
     why = f"{service.name} has tasks again, which are the first ones on it"
     put = {ROLL + service.id: record.write()}
-    rollout.notes.append(Annotate.on(version, reason=Reason.NEW_VERSION, why=why, put=put))
+    rollout.notes.append(Annotate.for_version(version, reason=Reason.NEW_VERSION, why=why, put=put))
     rollout.report(version.secret, State.ROLLING, Reason.ROLLING, why)
     return SecretChange(version, record)
 
 
-def close(rollout: ServiceRollout, change: SecretChange) -> None:
+def close_record(rollout: ServiceRollout, change: SecretChange) -> None:
     """Close a record, and drop the marks of earlier failures: the version has stayed up."""
     service, version = rollout.service, change.version
     deferred = service.is_job or not service.desired_tasks
@@ -227,16 +247,19 @@ def close(rollout: ServiceRollout, change: SecretChange) -> None:
     put = {ROLL + service.id: record.write()}
     drop: frozenset[str] = frozenset()
     mark = version.asides.get(service.id)
-    if mark and mark.by != By.OPERATOR:  # only an operator lifts an operator's quarantine
-        drop |= {aside_label(service.id)}
+    # only an operator lifts an operator's quarantine
+    if mark and mark.by != QuarantineCause.OPERATOR:
+        drop |= {quarantine_label_name(service.id)}
     if service.id in version.blocks:
         drop |= {BLOCKED + service.id}
-    if was_up_at(version, service.id) is not None:
+    if last_up_before_update(version, service.id) is not None:
         drop |= {WAS_UP + service.id}
-    rollout.notes.append(Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop))
+    rollout.notes.append(
+        Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop)
+    )
 
 
-def note_skipped(rollout: ServiceRollout) -> None:
+def record_skipped_rollouts(rollout: ServiceRollout) -> None:
     """Record a version as baked if the service has the same content from an earlier one."""
     service, at = rollout.service, timestamp(rollout.context.now)
     for version in rollout.versions:
@@ -246,28 +269,34 @@ def note_skipped(rollout: ServiceRollout) -> None:
             record = RollRecord(before=(), index=service.index, at=at, done=at, skipped=True)
             why = f"{service.name} has this content already, and keeps its tasks"
             put = {ROLL + service.id: record.write()}
-            rollout.notes.append(Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put))
+            rollout.notes.append(
+                Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put)
+            )
 
 
-def note_vain_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
+def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
     """Record that deploys leave no task the time to start, which `status` has not watched."""
     record = version.open_record(rollout.service.id)
     if record and not record.starts_in_vain:
         put = {ROLL + rollout.service.id: replace(record, starts_in_vain=True).write()}
         why = f"deploys replace the tasks of {rollout.service.name} before they are up on it"
-        rollout.notes.append(Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put))
+        rollout.notes.append(
+            Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+        )
 
 
-def start_over(rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str) -> None:
+def drop_record_to_retry(
+    rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str
+) -> None:
     """Drop a record, so that the version is rolled out again."""
     drop = frozenset({ROLL + rollout.service.id})
-    rollout.notes.append(Annotate.on(version, reason=reason, why=why, drop=drop))
+    rollout.notes.append(Annotate.for_version(version, reason=reason, why=why, drop=drop))
 
 
 def quarantine(
     rollout: ServiceRollout,
     version: SecretVersion,
-    by: By,
+    by: QuarantineCause,
     why: str,
     *,
     everywhere: bool = False,
@@ -278,45 +307,53 @@ def quarantine(
 
     Args:
         undecided: Whether it may be tried again, unless it gets a successor instead.
-        late: See ``Tries.is_late``.
+        late: See ``UndecidedTries.is_late``.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
     # A failure has them too, since the former version may yet fail as well.
-    if (undecided or by == By.FAILURE) and not _gets_a_successor(version, rollout):
-        tries = version.tries_on(service.id) or Tries(frame=service.frame, at=at)
+    if (undecided or by == QuarantineCause.FAILURE) and not _can_issue_replacement(
+        version, rollout
+    ):
+        tries = version.tries_on(service.id) or UndecidedTries(frame=service.frame, at=at)
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)
-    put = {aside_label("" if everywhere else service.id): mark.write()}
+    put = {quarantine_label_name("" if everywhere else service.id): mark.write()}
     why = f"set aside for {'all services' if everywhere else service.name}: {why}"
     drop: frozenset[str] = frozenset()
-    if version.is_undecided_under(mark) and "" in version.failed_services:
-        drop = frozenset({aside_label()})  # `on_failure: all` applies to a verdict
-    rollout.notes.append(Annotate.on(version, reason=REASONS[by], why=why, put=put, drop=drop))
+    if version.gets_more_tries_under(mark) and "" in version.failed_services:
+        drop = frozenset({quarantine_label_name()})  # `on_failure: all` applies to a verdict
+    rollout.notes.append(
+        Annotate.for_version(
+            version, reason=REASON_BY_QUARANTINE_CAUSE[by], why=why, put=put, drop=drop
+        )
+    )
 
 
-def _gets_a_successor(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def _can_issue_replacement(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether another credential can surely be issued if a service fails on this one."""
     if not version.leased:
         return False
     source = version.identity.source
-    if source.ending != Ending.ROTATION or source.is_renewed_by_vault:
+    if source.ending != InvalidatedBy.ROTATION or source.is_renewed_by_vault:
         return True
     # A static pair has no third role, so none is idle if another service keeps this password.
     mappings = rollout.bindings[version.secret].target.secret.services
     return all(mapping.service == rollout.service.name for mapping in mappings)
 
 
-def make_final(rollout: ServiceRollout, version: SecretVersion, mark: Quarantine) -> None:
+def make_quarantine_final(
+    rollout: ServiceRollout, version: SecretVersion, mark: Quarantine
+) -> None:
     """End the tries of a version that is set aside, whatever becomes of the service later."""
     service = rollout.service
-    label = aside_label("" if version.withdrawn else service.id)
+    label = quarantine_label_name("" if version.is_quarantined_for_all else service.id)
     put = {label: replace(mark, tries=None, is_final=True).write()}
     why = f"it stays set aside, since {service.name} has stayed up without it"
-    rollout.notes.append(Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put))
+    rollout.notes.append(Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put))
 
 
-def release(rollout: ServiceRollout, version: SecretVersion) -> None:
+def undo_manual_rollback_mark(rollout: ServiceRollout, version: SecretVersion) -> None:
     """Drop the quarantine of a manual rollback that was undone."""
     why = f"an operator rolled {rollout.service.name} forward to it again"
     lift_quarantine(rollout, version, why)
@@ -324,11 +361,15 @@ def release(rollout: ServiceRollout, version: SecretVersion) -> None:
 
 def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -> None:
     """Let this service have a version again; a quarantine for all services stays."""
-    drop = frozenset({aside_label(rollout.service.id)})
-    rollout.notes.append(Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop))
+    drop = frozenset({quarantine_label_name(rollout.service.id)})
+    rollout.notes.append(
+        Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+    )
 
 
-def block(rollout: ServiceRollout, version: SecretVersion, cause: Hindrance, *, back: bool) -> None:
+def mark_blocked(
+    rollout: ServiceRollout, version: SecretVersion, cause: StartObstacle, *, back: bool
+) -> None:
     """Mark a rollout as blocked; ``back`` says whether the service is to be rolled back."""
     service = rollout.service
     existing = version.block_for(service.id)
@@ -337,16 +378,16 @@ def block(rollout: ServiceRollout, version: SecretVersion, cause: Hindrance, *, 
         return
     if existing:
         tries = existing.tries
-    elif latest := latest_block(rollout):
+    elif latest := latest_blocked_rollout(rollout):
         tries = latest[1].tries + 1
     else:
         tries = 1
-    mark = Blocked(
+    mark = BlockedRollout(
         reason=cause.reason,
         why=cause.why,
         at=timestamp(rollout.context.now),
         tries=tries,
-        seen=surroundings(rollout),
+        seen=unblocking_fingerprint(rollout),
         back=back,
         short_run=cause.short_run,
     )
@@ -355,10 +396,12 @@ def block(rollout: ServiceRollout, version: SecretVersion, cause: Hindrance, *, 
     drop: frozenset[str] = frozenset()
     if version.id not in service.secret_ids:
         drop |= {ROLL + service.id}  # Swarm has rolled it back, and that must not be judged twice
-    rollout.notes.append(Annotate.on(version, reason=cause.reason, why=why, put=put, drop=drop))
+    rollout.notes.append(
+        Annotate.for_version(version, reason=cause.reason, why=why, put=put, drop=drop)
+    )
 
 
-def latest_block(rollout: ServiceRollout) -> tuple[SecretVersion, Blocked] | None:
+def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, BlockedRollout] | None:
     """Return the service's latest block, with the version that has it."""
     blocks = [
         (version, mark)
@@ -369,25 +412,25 @@ def latest_block(rollout: ServiceRollout) -> tuple[SecretVersion, Blocked] | Non
     return max(blocks, key=lambda pair: (pair[1].at, pair[1].again), default=None)
 
 
-def surroundings(rollout: ServiceRollout) -> str:
+def unblocking_fingerprint(rollout: ServiceRollout) -> str:
     """Return a fingerprint of all that may unblock a service: nodes, spec and mappings."""
     service = rollout.service
     mappings = (m for binding in rollout.bindings.values() for m in binding.target.secret.services)
     files = (repr(mapping) for mapping in mappings if mapping.service == service.name)
-    frame = service.forced_frame or service.frame  # a restart may unblock it too
-    text = " ".join((rollout.context.swarm.nodes, frame, service.setup, *files))
+    template_hash = service.forced_template_hash or service.frame  # a restart may unblock it too
+    text = " ".join((rollout.context.swarm.nodes, template_hash, service.setup, *files))
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def reverted_fields(version: SecretVersion, service: Service) -> bool:
+def was_file_field_update_reverted(version: SecretVersion, service: Service) -> bool:
     """Return whether an update that changed only file fields was rolled back."""
     record = version.open_record(service.id)
-    if record is None or record.before_ids != {version.id}:
+    if record is None or record.baseline_ids != {version.id}:
         return False
     return service.update in ROLLED_BACK and SecretChange(version, record).was_sent(service)
 
 
-def changed_at(service: Service, versions: Iterable[SecretVersion]) -> float | None:
+def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -> float | None:
     """Return when a service's rollout to any of these versions last began, finished or failed."""
     times: list[str] = []
     for version in versions:
@@ -397,10 +440,10 @@ def changed_at(service: Service, versions: Iterable[SecretVersion]) -> float | N
             times.append(mark.at)
         if blocked := version.blocks.get(service.id):
             times.append(blocked.at)
-    return max(map(moment, times), default=None)
+    return max(map(parse_seconds, times), default=None)
 
 
-def closed_at(rollout: ServiceRollout) -> float | None:
+def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
     """Return the end of the second in which the service's present versions last finished a bake.
 
     Kept for programs that call it.
@@ -409,31 +452,31 @@ def closed_at(rollout: ServiceRollout) -> float | None:
     for version in rollout.versions:
         record = version.records.get(rollout.service.id)
         if record and not record.untried:
-            times.append(moment(record.done) + 1)  # labels keep whole seconds
+            times.append(parse_seconds(record.done) + 1)  # labels keep whole seconds
     return max(times, default=None)
 
 
-def records_over(
-    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+def drop_abandoned_records(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Drop the open records of abandoned rollouts, which nothing will close."""
-    if context.swarm.blind:
+    if context.swarm.has_unparsed_objects:
         return  # an unreadable service may still need its record
-    for version in target.own:
+    for version in target.all_versions:
         abandoned = {id_ for id_, record in version.records.items() if not record.done}
         if not abandoned:
             continue
         for rollout in rollouts:
             binding = rollout.bindings[target.secret.name]
-            is_repair = (binding.is_repair or binding.ends_outage) and binding.wanted == version
+            is_repair = (binding.is_repair or binding.may_end_outage) and binding.wanted == version
             if is_repair or _needs_record(rollout.service, version, target):
                 abandoned.discard(rollout.service.id)
         if drop := frozenset(ROLL + service_id for service_id in abandoned):
             why = "the records of its abandoned rollouts are removed"
-            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
-def _needs_record(service: Service, version: SecretVersion, target: Target) -> bool:
+def _needs_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
     """Return whether a service still needs its open record on a version.
 
     The record also stays while Swarm may roll back to the version: without it, nobody would judge
@@ -441,24 +484,30 @@ def _needs_record(service: Service, version: SecretVersion, target: Target) -> b
     """
     if service.torn or version.id in service.secret_ids:
         return True
-    is_open = any(v.open_record(service.id) for v in target.own if v.id in service.secret_ids)
-    wanted = target.suspect_for(service.id) or target.for_service(service.id)
+    is_open = any(
+        v.open_record(service.id) for v in target.all_versions if v.id in service.secret_ids
+    )
+    wanted = target.suspect_for(service.id) or target.version_for_service(service.id)
     return wanted == version or (is_open and version.id in (service.previous or ()))
 
 
-def blocks_over(target: Target, rollouts: Sequence[ServiceRollout]) -> Iterator[Annotate]:
+def drop_obsolete_blocks(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout]
+) -> Iterator[Annotate]:
     """Drop the blocks of services that have since baked, or were blocked on a newer version."""
-    for version in target.own:
+    for version in target.all_versions:
         if not version.blocks:
             continue
-        needed = {r.service.id for r in rollouts if _needs_block(r.service, version, target)}
+        needed = {
+            r.service.id for r in rollouts if _needs_blocked_label(r.service, version, target)
+        }
         obsolete = version.blocks.keys() - needed
         if drop := frozenset(BLOCKED + service_id for service_id in obsolete):
             why = "the records of its former blocked rollouts are removed"
-            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
-def _needs_block(service: Service, version: SecretVersion, target: Target) -> bool:
+def _needs_blocked_label(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
     if version in target.others:
         return False  # a version from a former path, or from before a restore, is never retried
     if service.torn:
@@ -468,3 +517,21 @@ def _needs_block(service: Service, version: SecretVersion, target: Target) -> bo
         if other.id in service.secret_ids and not other.open_record(service.id):
             return False  # the service has baked on this version, or on a newer one
     return not any(service.id in other.blocks for other in newer)
+
+
+# Former names, which are released.
+write_ahead = records_before_update
+was_sent_back = has_lost_wanted_version
+reopen = reopen_record
+close = close_record
+note_skipped = record_skipped_rollouts
+start_over = drop_record_to_retry
+release = undo_manual_rollback_mark
+block = mark_blocked
+latest_block = latest_blocked_rollout
+surroundings = unblocking_fingerprint
+reverted_fields = was_file_field_update_reverted
+changed_at = last_rollout_event_at
+closed_at = last_bake_finished_at
+records_over = drop_abandoned_records
+blocks_over = drop_obsolete_blocks

@@ -13,31 +13,31 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.exemptions import Gate, passes
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.own_outage import was_up_at
+from bridge.decide.rollout.situations.own_outage import last_up_before_update
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Tries
+from bridge.model.stored.marks import QuarantineCause, UndecidedTries
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 
-FIRST_PAUSE, SHORT_PAUSE, LONGEST_PAUSE = 30.0, 60.0, 600.0
+FIRST_TRY_DELAY, SHORT_TRY_DELAY, MAX_TRY_DELAY = 30.0, 60.0, 600.0
 """Seconds from the start of one try to that of the next, while the service is down."""
 
-SHORT_PAUSES = 60
+TRIES_BEFORE_BACKOFF = 60
 """The number of pauses, which last an hour or more, before they begin to double."""
 
-MOST_ON_HEALTHY = 3
+MAX_TRIES_ON_HEALTHY_SERVICE = 3
 """Tries of one version that may stop healthy tasks, besides its rollout."""
 
-WITHOUT_VERDICT: Steps = (
+STEPS_WITHOUT_VERDICT: Steps = (
     Step("start the next try now", Command("retry"), when="you have found and fixed the cause"),
     Step("wait for that try", Wait()),
     *USUAL_STEPS[Reason.SERVICE_UNHEALTHY][:2],
@@ -46,17 +46,17 @@ WITHOUT_VERDICT: Steps = (
 
 def steps_without_verdict(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the steps for a service that fails with a version, and without it."""
-    release_steps = steps_for_release(rollout, version)
+    release_steps = steps_for_broken_release(rollout, version)
     if not release_steps:
-        return WITHOUT_VERDICT
+        return STEPS_WITHOUT_VERDICT
     # The service was down before the version came, so no try helps until it is fixed.
-    next_try, wait, inspect, read_log = WITHOUT_VERDICT
+    next_try, wait, inspect, read_log = STEPS_WITHOUT_VERDICT
     return *release_steps, inspect, read_log, replace(next_try, then=True), wait
 
 
-def steps_for_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
+def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the way back from a release that may have taken a service down before the update."""
-    if was_up_at(version, rollout.service.id) is not None or rollout.has_stayed_up:
+    if last_up_before_update(version, rollout.service.id) is not None or rollout.has_stayed_up:
         return ()
     when = "a release has broken the service (Swarm's own rollback no longer leads there)"
     return (Step("deploy the former release", when=when),)
@@ -64,7 +64,7 @@ def steps_for_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
 
 def steps_to_restart(rollout: ServiceRollout) -> Steps:
     """Return the steps for a service of which Swarm restarts no more tasks; else none."""
-    if not rollout.history.has_given_up():
+    if not rollout.history.has_swarm_given_up():
         return ()
     inspect, logs, correct, *others = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
     command = Shell(("docker", "service", "update", "--force", rollout.service.name))
@@ -74,65 +74,77 @@ def steps_to_restart(rollout: ServiceRollout) -> Steps:
     return inspect, logs, restart, replace(correct, then=False), *others
 
 
-def is_down_on_both(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether a service was up before a version, and now fails with it and without it."""
     service = rollout.service
     tries = version.tries_on(service.id)
     if not (
-        version.is_undecided_for(service.id) or version.is_quarantined_for(service.id, By.SERVICE)
+        version.is_undecided_for(service.id)
+        or version.is_quarantined_for(service.id, QuarantineCause.SERVICE)
     ):
         return False
     if tries and tries.is_late:
         return True  # until its verdict has returned
-    if tries and not service.has_frame(tries.frame):
+    if tries and not service.matches_template_hash(tries.frame):
         return False  # a release has ended its tries
-    return was_up_at(version, service.id) is not None and not rollout.has_stayed_up
+    return last_up_before_update(version, service.id) is not None and not rollout.has_stayed_up
 
 
-def awaits_recovery(binding: Binding) -> bool:
+def is_retry_without_verdict(binding: Binding) -> bool:
     """Return whether a change is a try that this module times."""
     if not (binding.alone and binding.wanted):
         return False
-    return binding.ends_outage or binding.wanted.is_undecided_for(binding.service.id)
+    return binding.may_end_outage or binding.wanted.is_undecided_for(binding.service.id)
 
 
-def hold_tries(rollout: ServiceRollout) -> Iterator[Hold]:
+def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold the tries whose time has not come."""
-    tries = [b for b in rollout.ready if awaits_recovery(b) and not passes(Gate.NEXT_TRY, b)]
+    tries = [
+        b
+        for b in rollout.ready
+        if is_retry_without_verdict(b) and not is_exempt_from(Gate.NEXT_TRY, b)
+    ]
     if not tries:
         return
-    repairs = _repairs_due(rollout, [binding for binding in tries if binding.ends_outage])
+    repairs = _repairs_due(rollout, [binding for binding in tries if binding.may_end_outage])
     for binding in tries:
-        is_due = binding in repairs if binding.ends_outage else _may_stop_tasks(rollout, binding)
+        is_due = (
+            binding in repairs
+            if binding.may_end_outage
+            else _may_retry_on_healthy_service(rollout, binding)
+        )
         if binding.wanted and not is_due:
             steps = steps_without_verdict(rollout, binding.wanted)
             until = _next_try_at(rollout, binding)
-            message = f"it has failed on both versions. {outlook(rollout, binding)}"
-            yield binding.held(Reason.TRIED_ALONE, message, until=until, steps=steps)
+            message = f"it has failed on both versions. {next_try_message(rollout, binding)}"
+            yield binding.make_hold(Reason.TRIED_ALONE, message, until=until, steps=steps)
 
 
-def _may_stop_tasks(rollout: ServiceRollout, binding: Binding) -> bool:
-    is_spent = binding.wanted is not None and has_spent_its_tries(binding.wanted, rollout)
+def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> bool:
+    is_spent = binding.wanted is not None and has_no_tries_left(binding.wanted, rollout)
     if is_spent or not rollout.has_stayed_up:
         return False
     # With `start-first` the old tasks have stayed up all along, which shows nothing new.
-    return rollout.context.now >= _pause_ends_at(rollout, binding)
+    return rollout.context.now >= _earliest_next_try(rollout, binding)
 
 
-def has_spent_its_tries(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether no further try of a version may stop a service's healthy tasks."""
     tries = version.tries_on(rollout.service.id)
-    return tries is not None and (tries.is_late or tries.on_healthy >= MOST_ON_HEALTHY)
+    return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
 
 def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
     """Return the versions that a service which is down gets now."""
     now = rollout.context.now
-    if not repairs or now < _pause_ends_at(rollout, repairs[0]):
+    if not repairs or now < _earliest_next_try(rollout, repairs[0]):
         return ()
-    if any(not (binding.alone or _has_had_its_turn(rollout, binding)) for binding in rollout.ready):
+    if any(
+        not (binding.alone or _was_rollback_undone_since_try(rollout, binding))
+        for binding in rollout.ready
+    ):
         return ()  # a rollback, or a value that it has not had yet, comes first
-    if rollout.moving and not rollout.status.only_rolls_back:
+    if rollout.is_in_progress and not rollout.status.only_rolls_back:
         return ()
     if not rollout.history.is_between_attempts(now):
         rollout.wake.append(int(now) + 1)  # no event announces the next failure
@@ -150,7 +162,7 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
     return choices[count % len(choices)]
 
 
-def _has_had_its_turn(rollout: ServiceRollout, binding: Binding) -> bool:
+def _was_rollback_undone_since_try(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether Swarm has undone a rollback since the latest try, which makes it due again."""
     if not (binding.swap and swarm_undid_rollback(binding)):
         return False
@@ -158,7 +170,7 @@ def _has_had_its_turn(rollout: ServiceRollout, binding: Binding) -> bool:
     return any(sent_at > _latest_try_at(rollout) for sent_at in sent_times)
 
 
-def _open_tries(rollout: ServiceRollout) -> Iterator[Tries]:
+def _open_tries(rollout: ServiceRollout) -> Iterator[UndecidedTries]:
     for binding in rollout.bindings.values():
         if (
             binding.alone
@@ -174,41 +186,41 @@ def count_of_tries(rollout: ServiceRollout) -> int:
 
 
 def _latest_try_at(rollout: ServiceRollout) -> float:
-    return max((moment(tries.at) for tries in _open_tries(rollout)), default=0.0)
+    return max((parse_seconds(tries.at) for tries in _open_tries(rollout)), default=0.0)
 
 
-def _pause_ends_at(rollout: ServiceRollout, binding: Binding) -> float:
+def _earliest_next_try(rollout: ServiceRollout, binding: Binding) -> float:
     latest = _latest_try_at(rollout)
-    if latest > rollout.context.now + LONGEST_PAUSE:
+    if latest > rollout.context.now + MAX_TRY_DELAY:
         return 0.0  # a clock was set back
-    if not binding.ends_outage:
+    if not binding.may_end_outage:
         return latest + rollout.history.steady_after
     count = count_of_tries(rollout)
-    if count <= SHORT_PAUSES:
-        return latest + (SHORT_PAUSE if count else FIRST_PAUSE)
-    return latest + backoff_delay(count - SHORT_PAUSES, 2 * SHORT_PAUSE, LONGEST_PAUSE)
+    if count <= TRIES_BEFORE_BACKOFF:
+        return latest + (SHORT_TRY_DELAY if count else FIRST_TRY_DELAY)
+    return latest + backoff_delay(count - TRIES_BEFORE_BACKOFF, 2 * SHORT_TRY_DELAY, MAX_TRY_DELAY)
 
 
 def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
     """Return the time of the next try if the tasks stay as they are; None if it depends on them."""
-    at = _pause_ends_at(rollout, binding)
+    at = _earliest_next_try(rollout, binding)
     starts = [task.seen for task in rollout.observed.tasks if task.running]
-    if not binding.ends_outage:
+    if not binding.may_end_outage:
         if len(starts) < rollout.service.desired_tasks:
             return None
         at = max(at, max(starts, default=0.0) + rollout.history.steady_after)
     return at if at > rollout.context.now else None
 
 
-def outlook(rollout: ServiceRollout, binding: Binding) -> str:
+def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
     """Say that a version has no verdict, and when it is tried again."""
     name = rollout.service.name
     wanted = binding.wanted.name if binding.wanted else "the version"
     at = _next_try_at(rollout, binding)
     when = f"once all tasks have stayed up for {rollout.history.steady_after:g} s"
-    if binding.ends_outage and at:
+    if binding.may_end_outage and at:
         when = f"at {timestamp(at)}. If {name} recovers first, it is tried {when}"
-    elif binding.ends_outage:
+    elif binding.may_end_outage:
         when = f"when the next task fails. If {name} recovers, it is tried {when}"
     elif at:
         when = f"at {timestamp(at)}"
@@ -222,10 +234,12 @@ def swarm_undid_rollback(binding: Binding) -> bool:
     service_id, current, wanted = binding.service.id, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted):
         return False
-    return current.has_a_try_left(service_id) and wanted.is_quarantined_for(service_id, By.SERVICE)
+    return current.has_a_try_left(service_id) and wanted.is_quarantined_for(
+        service_id, QuarantineCause.SERVICE
+    )
 
 
-def is_tried_in_place(rollout: ServiceRollout, binding: Binding) -> bool:
+def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether new tasks get a version without a verdict, although its rollback is due."""
     if swarm_undid_rollback(binding):
         return True
@@ -235,19 +249,19 @@ def is_tried_in_place(rollout: ServiceRollout, binding: Binding) -> bool:
     # Another secret's version has reached the failing service since, and may be the cure.
     tries = current.tries_on(service_id)
     for change in rollout.status.changes:
-        may_cure = tries is not None and change.may_cure_failure_at(moment(tries.at))
+        may_cure = tries is not None and change.moved_failing_service_since(parse_seconds(tries.at))
         if may_cure and not change.version.is_quarantined_for(service_id):
             return True
     return False
 
 
-def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Roll back from a version that new tasks are trying only once a task has failed again."""
     service, current, wanted = rollout.service, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
         return None
     by_deploy = binding.on_alias and current.is_undecided_for(service.id)
-    if not (is_tried_in_place(rollout, binding) or by_deploy):
+    if not (is_tried_despite_due_rollback(rollout, binding) or by_deploy):
         return None
     now = rollout.context.now
     if rollout.history.is_between_attempts(now) or rollout.observed.refuted:
@@ -258,13 +272,16 @@ def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
         f"the cause may lie elsewhere, so {current.docker_name} is rolled back to"
         f" {wanted.docker_name} only if another task fails"
     )
-    return binding.held(Reason.TRIED_ALONE, message, waits=True)
+    return binding.make_hold(Reason.TRIED_ALONE, message, waits=True)
 
 
-def _is_back_after_failure(rollout: ServiceRollout) -> bool:
+def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
     """Return whether the latest update is a rollback; one that an operator chose stays theirs."""
     status = rollout.status
-    if not (status.only_rolls_back and any(c.is_intact(rollout.service) for c in status.changes)):
+    if not (
+        status.only_rolls_back
+        and any(c.matches_task_template(rollout.service) for c in status.changes)
+    ):
         return False
     if failed_release_of(rollout):
         return False  # the update has brought that release too
@@ -278,11 +295,15 @@ def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
     if service.update not in PAUSED or progress.lacks_tasks or progress.others:
         return None
     token = timestamp(service.update_started)
-    is_back = _is_back_after_failure(rollout)
+    is_rolled_back = _is_rolled_back_after_failure(rollout)
     for version in rollout.versions:
         tries = version.tries_on(service.id)
-        is_open = tries and service.has_frame(tries.frame) and version.has_a_try_left(service.id)
-        if (is_open or is_back) and service.woken != token and rollout.has_stayed_up:
+        is_open = (
+            tries
+            and service.matches_template_hash(tries.frame)
+            and version.has_a_try_left(service.id)
+        )
+        if (is_open or is_rolled_back) and service.woken != token and rollout.has_stayed_up:
             return WakeUpdater(
                 service_id=service.id,
                 service_name=service.name,

@@ -5,36 +5,36 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.rollout.judging import records
-from bridge.decide.rollout.judging.verdict import Failure, judge
+from bridge.decide.rollout.judging.verdict import FailedUpdate, judge_failed_update
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.hung import run_has_ended
-from bridge.decide.services.observed import is_own
+from bridge.decide.services.hung import blamed_task_exited_with_0
+from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import last_error
 from bridge.decide.services.trials import (
-    awaits_proof,
+    can_be_proved_only_via_alias,
     has_baked_between_deploys,
     irregular_exits,
-    needs_the_alias,
+    needs_proof_beyond_bake,
 )
 from bridge.decide.services.unstarted import (
-    WITHIN_MONITOR,
-    swarmed_back,
+    EXIT_WITHIN_MONITOR_MESSAGE,
+    start_error_behind_rollback,
 )
-from bridge.decide.versions.failing import fails_after_all
+from bridge.decide.versions.failing import crashes_after_rollout
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Task
 
 
-def judge_reverted(rollout: ServiceRollout) -> None:
+def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
     """Judge the rollouts that Swarm, an operator or a deploy has undone."""
     service = rollout.service
     if service.update not in ROLLED_BACK:
-        judge_cut_short(rollout)
+        judge_undone_by_deploy(rollout)
     elif service.previous is None:  # only an operator's rollback leaves a PreviousSpec
         judge_swarm_rollback(rollout)
     else:
@@ -55,34 +55,41 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     why = f"Swarm rolled the service back ({service.update_message})"
     if error := last_error(tasks, ids, service):
         why += f"; a task reported: {error}"
-    start_error = swarmed_back(tasks, ids)
+    start_error = start_error_behind_rollback(tasks, ids)
     has_had_runs = any(change.record.run for change in changes)
-    is_worker = has_had_runs or service.declared == ServiceKind.WORKER
-    short_run = is_worker and run_has_ended(service, rollout.observed)
+    is_worker = has_had_runs or service.configured_kind == ServiceKind.WORKER
+    short_run = is_worker and blamed_task_exited_with_0(service, rollout.observed)
     if short_run:
-        start_error = WITHIN_MONITOR  # no task has failed, and Swarm would roll any version back
+        # no task has failed, and Swarm would roll any version back
+        start_error = EXIT_WITHIN_MONITOR_MESSAGE
     if not start_error:
-        changes += _excused_until(rollout, changes)
-    judge(
-        Failure(rollout, changes, why, reverted=True, start_error=start_error, short_run=short_run)
+        changes += _changes_awaiting_credential(rollout, changes)
+    judge_failed_update(
+        FailedUpdate(
+            rollout, changes, why, reverted=True, start_error=start_error, short_run=short_run
+        )
     )
 
 
-def _excused_until(rollout: ServiceRollout, reverted: Sequence[SecretChange]) -> list[SecretChange]:
+def _changes_awaiting_credential(
+    rollout: ServiceRollout, reverted: Sequence[SecretChange]
+) -> list[SecretChange]:
     """Return the open rollouts whose verdict waited for a credential that has now been tried.
 
     Swarm's rollback returns to the dead credential, which would excuse them for ever.
     """
-    if not any(rollout.bindings[change.secret].has_ended for change in reverted):
+    if not any(rollout.bindings[change.secret].has_invalid_credential for change in reverted):
         return []
     secrets = {change.secret for change in reverted}
     others = (change for change in rollout.status.changes if change.secret not in secrets)
     return [
-        change for change in others if not (change.record.back or change.version.may_be_followed)
+        change
+        for change in others
+        if not (change.record.back or change.version.is_rollout_complete)
     ]
 
 
-def judge_cut_short(rollout: ServiceRollout) -> None:
+def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
     """Judge the rollouts that a deploy has undone by naming the alias.
 
     The deploy itself blames no version; two tasks that exited on the version do.
@@ -92,23 +99,25 @@ def judge_cut_short(rollout: ServiceRollout) -> None:
     failed: list[SecretChange] = []
     failed_tasks: list[Task] = []
     for change in _changes_that_left_spec(rollout):
-        if not (rollout.bindings[change.secret].on_alias and _is_cut_short(rollout, change)):
+        if not (
+            rollout.bindings[change.secret].on_alias and _was_undone_by_deploy(rollout, change)
+        ):
             continue
-        rollout.cut_short = change.is_intact(rollout.service)
-        if change.version.may_be_followed:
+        rollout.cut_short = change.matches_task_template(rollout.service)
+        if change.version.is_rollout_complete:
             continue
         exited_tasks = _exits_with_working_credentials(rollout, change.version)
         if len(exited_tasks) > 1:
             failed.append(change)
             failed_tasks += exited_tasks
         else:
-            _judge_trial(rollout, change)
+            _close_or_restart_interrupted(rollout, change)
     if failed:
         # Deploys may come too often for Swarm's verdict, or erase it.
         failed_ids = frozenset(change.version.id for change in failed)
         error = last_error(failed_tasks, failed_ids, rollout.service)
         why = f"its tasks failed between deploys; a task reported: {error}"
-        judge(Failure(rollout, failed, why, reverted=True))
+        judge_failed_update(FailedUpdate(rollout, failed, why, reverted=True))
 
 
 def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVersion) -> list[Task]:
@@ -121,7 +130,7 @@ def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVers
     return [task for task in exits if ended_ids.isdisjoint(task.secret_ids)]
 
 
-def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the rollout was sent and still open, or the service failed after the bake."""
     service, context, version = rollout.service, rollout.context, change.version
     later = (other.record for other in rollout.status.changes if other.secret == change.secret)
@@ -129,27 +138,29 @@ def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
         return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
     if not change.record.done:
         return change.record.index != service.index
-    return not version.may_be_followed and fails_after_all(
+    return not version.is_rollout_complete and crashes_after_rollout(
         service, version, context.swarm, context.now
     )
 
 
-def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
+def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange) -> None:
     """Close a rollout that has baked between deploys; otherwise let it start again."""
     service, version, context = rollout.service, change.version, rollout.context
     has_baked = has_baked_between_deploys(service, version, context)
-    if needs_the_alias(service, version, context):
+    if can_be_proved_only_via_alias(service, version, context):
         if version.has_a_try_left(service.id):
             why = f"deploys cut each try on {service.name} short, so it is tried through the alias"
             records.lift_quarantine(rollout, version, why)
             rollout.reverted.add(change.secret)
         return  # the rollout stays open, and goes on with the switch of the alias
-    if has_baked and awaits_proof(service, version, context):
+    if has_baked and needs_proof_beyond_bake(service, version, context):
         return
     # Only a service that has converged is verified, and only Vault proves the bridge's own login.
-    needs_verification = probe_for(service.name, context.desired.verify) or is_own(service, context)
+    needs_verification = probe_for(service.name, context.desired.verify) or is_bridge_service(
+        service, context
+    )
     if has_baked and not needs_verification and rollout.bindings[change.secret].wanted == version:
-        records.close(rollout, change)
+        records.close_record(rollout, change)
         rollout.reverted.add(change.secret)
         rollout.report(
             change.secret,
@@ -163,7 +174,7 @@ def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
     if change.was_unhealthy and not rollout.has_stayed_up:
         return  # only the record still shows that the service failed before this version
     why = f"a deploy has sent {service.name} back to the alias"
-    records.start_over(rollout, version, Reason.SUPERSEDED, why)
+    records.drop_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
 
 
 def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
@@ -174,10 +185,10 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
     """
     for version in rollout.versions:
         mark = version.asides.get(rollout.service.id)
-        if mark and mark.by == By.OPERATOR and version.id not in previous:
+        if mark and mark.by == QuarantineCause.OPERATOR and version.id not in previous:
             # A second rollback has brought back the version that the first one quarantined.
             for restored in (version, *_skipped_versions(version, rollout)):
-                records.release(rollout, restored)
+                records.undo_manual_rollback_mark(rollout, restored)
             rollout.reverted.add(version.secret)
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.
@@ -186,8 +197,10 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
         if _is_rejected_by_operator(rollout, version, previous):
             binding = rollout.bindings[version.secret]
             why = "an operator rolled the service back"
-            records.quarantine(rollout, version, By.OPERATOR, why)
-            rollout.hold(binding.held(Reason.SET_ASIDE, f"{version.docker_name}: {why}"))
+            records.quarantine(rollout, version, QuarantineCause.OPERATOR, why)
+            rollout.hold_rollout(
+                binding.make_hold(Reason.SET_ASIDE, f"{version.docker_name}: {why}")
+            )
             rollout.reverted.add(version.secret)
 
 
@@ -216,7 +229,7 @@ def _is_rejected_by_operator(
     current, target = binding.current, binding.target
     if current and current.id in target.ended:
         return False  # it led to a retired credential, on which the service would stay broken
-    if binding.dangling and (current is None or current.is_gone):
+    if binding.names_removed_secret and (current is None or current.is_gone):
         return False  # it led to a Docker secret that was removed, so no task can start
     if current and current in target.mirrors and version.order < current.order:
         return False  # it led to a newer version
@@ -255,9 +268,13 @@ def _changes_that_left_spec(rollout: ServiceRollout) -> list[SecretChange]:
             record = version.records.get(service.id)
             if record is None or version.id in service.secret_ids:
                 continue
-            mark = version.aside_for(service.id)
+            mark = version.quarantine_for(service.id)
             if mark and not mark.tried:
                 continue  # it has its verdict; a suspect that was tried alone needs another
             if not version.is_blocked_for(service.id):
                 changes.append(SecretChange(version, record))
     return changes
+
+
+# Former names, which are released.
+judge_cut_short = judge_undone_by_deploy

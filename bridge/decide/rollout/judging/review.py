@@ -16,14 +16,14 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.rollout import Phase, SecretChange
-from bridge.model.stored.marks import FAILURES, By, Quarantine
+from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Task, UpdateState
-from bridge.model.swarm.task_history import CRASHES, FAILED_RUNS
-from bridge.model.text.times import moment
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task, UpdateState
+from bridge.model.swarm.task_history import CRASH_OUTCOMES, FAILED_RUN_OUTCOMES
+from bridge.model.text.times import parse_seconds
 
 
-def review(rollout: ServiceRollout, phase: Phase) -> None:
+def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
     """Withdraw the verdicts on the versions that a service has left, or make them final."""
     service = rollout.service
     if service.is_job:
@@ -32,44 +32,54 @@ def review(rollout: ServiceRollout, phase: Phase) -> None:
         for version in binding.target.mirrors:
             if version == binding.current:
                 break
-            mark = version.aside_for(service.id)
-            if mark is None or not _is_open(mark, version, rollout):
+            mark = version.quarantine_for(service.id)
+            if mark is None or not _is_verdict_reviewable(mark, version, rollout):
                 continue
             if mark.is_undecided:
-                _end_spent_tries(rollout, binding, version, mark)
-            elif mark.by == By.FAILURE or mark.tried or _was_reverted(version, mark):
-                _review_mark(rollout, binding, version, mark, phase)
+                _finalise_if_no_tries_left(rollout, binding, version, mark)
+            elif (
+                mark.by == QuarantineCause.FAILURE
+                or mark.tried
+                or _is_revert_of_good_version(version, mark)
+            ):
+                _review_quarantine(rollout, binding, version, mark, phase)
 
 
-def _is_open(mark: Quarantine, version: SecretVersion, rollout: ServiceRollout) -> bool:
-    if mark.by not in FAILURES or mark.is_final:
+def _is_verdict_reviewable(
+    mark: Quarantine, version: SecretVersion, rollout: ServiceRollout
+) -> bool:
+    if mark.by not in FAILURE_CAUSES or mark.is_final:
         return False
     if any(note.secret_id == version.id for note in rollout.notes):
         return False  # this cycle has judged it already
-    if not version.withdrawn:
+    if not version.is_quarantined_for_all:
         return True
-    if rollout.service.id in version.quarantines(By.SERVICE):
+    if rollout.service.id in version.quarantines(QuarantineCause.SERVICE):
         return False  # it is revised for this service, and stays set aside for all
     # A quarantine for all services may be the verdict of another one.
-    return any(rollout.history.ended(CRASHES, having=[version.id]))
+    return any(rollout.history.tasks_with_outcome(CRASH_OUTCOMES, having=[version.id]))
 
 
-def _was_reverted(version: SecretVersion, mark: Quarantine) -> bool:
+def _is_revert_of_good_version(version: SecretVersion, mark: Quarantine) -> bool:
     """Swarm's rollback from a good version blames the service, and may be as wrong as a verdict."""
-    return mark.by == By.SERVICE and version.may_be_followed and not version.leased
+    return mark.by == QuarantineCause.SERVICE and version.is_rollout_complete and not version.leased
 
 
-def _end_spent_tries(
+def _finalise_if_no_tries_left(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, mark: Quarantine
 ) -> None:
-    if binding.alone and recovery.has_spent_its_tries(version, rollout) and rollout.has_stayed_up:
+    if binding.alone and recovery.has_no_tries_left(version, rollout) and rollout.has_stayed_up:
         why = f"{mark.why}; no try has given a verdict, and only `retry` starts another"
         is_late = mark.tries and mark.tries.is_late
-        by = By.FAILURE if is_late and not version.may_be_followed else By.SERVICE
-        records.make_final(rollout, version, Quarantine(by, mark.at, why))
+        by = (
+            QuarantineCause.FAILURE
+            if is_late and not version.is_rollout_complete
+            else QuarantineCause.SERVICE
+        )
+        records.make_quarantine_final(rollout, version, Quarantine(by, mark.at, why))
 
 
-def _review_mark(
+def _review_quarantine(
     rollout: ServiceRollout,
     binding: Binding,
     version: SecretVersion,
@@ -78,51 +88,63 @@ def _review_mark(
 ) -> None:
     is_refuted = _rollback_has_failed(rollout, binding, phase)
     # A generation with a successor gets no other try, nor does a verdict of a release up to 0.5.0.
-    may_be_tried = mark.tries is not None or _was_reverted(version, mark)
+    may_be_tried = mark.tries is not None or _is_revert_of_good_version(version, mark)
     if may_be_tried:
-        later = _tasks_after(version, mark, rollout)
-        if rollout.has_stayed_up_in(later):
-            records.make_final(rollout, version, mark)
+        later = _tasks_since_failure(version, mark, rollout)
+        if rollout.have_tasks_stayed_up(later):
+            records.make_quarantine_final(rollout, version, mark)
             return
-        rollout.wake_once_steady(later)
-        is_refuted |= _has_failed_in(later, mark, rollout)
+        rollout.wake_when_tasks_are_steady(later)
+        is_refuted |= _has_any_task_failed(later, mark, rollout)
     context = rollout.context
-    is_late = may_be_tried and context.now - moment(mark.at) > context.rollout.timeout + LATELY
+    is_late = (
+        may_be_tried
+        and context.now - parse_seconds(mark.at) > context.rollout.timeout + RECENT_FAILURE_SECONDS
+    )
     if is_refuted and (rollout.history.is_down() or not is_late):
         former = binding.current.docker_name if binding.current else "its former value"
-        why = f"{mark.why}; the service fails on {former} too{rollout.observed.progress.words}"
-        records.quarantine(rollout, version, By.SERVICE, why, undecided=may_be_tried, late=is_late)
+        why = (
+            f"{mark.why}; the service fails on {former} too{rollout.observed.progress.error_suffix}"
+        )
+        records.quarantine(
+            rollout, version, QuarantineCause.SERVICE, why, undecided=may_be_tried, late=is_late
+        )
 
 
-def _has_failed_in(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout) -> bool:
+def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout) -> bool:
     """Return whether one of some tasks has failed, and no later release explains that."""
     history = rollout.history
-    if mark.tries and not rollout.service.has_frame(mark.tries.frame):
+    if mark.tries and not rollout.service.matches_template_hash(mark.tries.frame):
         return False
     # A rollback may begin with another slot than the one that Swarm has given up on.
-    is_starting = any(task.live and not task.ending for task in tasks)
-    if history.is_down() and history.has_given_up() and not is_starting:
+    is_starting = any(task.live and not task.should_stop for task in tasks)
+    if history.is_down() and history.has_swarm_given_up() and not is_starting:
         return True  # no later task will ever show it
-    releases = {task.release for task in history.tasks if not task.ending}
-    return any(task in tasks and task.release in releases for task in history.ended(FAILED_RUNS))
+    releases = {task.release for task in history.tasks if not task.should_stop}
+    return any(
+        task in tasks and task.release in releases
+        for task in history.tasks_with_outcome(FAILED_RUN_OUTCOMES)
+    )
 
 
-def _tasks_after(version: SecretVersion, mark: Quarantine, rollout: ServiceRollout) -> list[Task]:
+def _tasks_since_failure(
+    version: SecretVersion, mark: Quarantine, rollout: ServiceRollout
+) -> list[Task]:
     """Return the tasks on proven values that were created after a version had failed."""
     tasks = rollout.observed.tasks
     # Swarm's own rollback creates tasks before the bridge gives its verdict.
     tried = (task.created for task in tasks if version.id in task.secret_ids)
-    failed_at = max(tried, default=moment(mark.at))
+    failed_at = max(tried, default=parse_seconds(mark.at))
     later = (t for t in tasks if t.created >= failed_at and version.id not in t.secret_ids)
     return [task for task in later if all(_is_proven(id_, rollout) for id_ in task.secret_ids)]
 
 
 def _is_proven(secret_id: str, rollout: ServiceRollout) -> bool:
     swarm = rollout.context.swarm
-    version = swarm.mirror_by_id.get(secret_id)
+    version = swarm.version_by_id.get(secret_id)
     if version is None:
         return swarm.exists(secret_id)  # it is hand-made, unless it was pruned
-    return version.may_be_followed or version.has_baked(rollout.service.id)
+    return version.is_rollout_complete or version.has_baked(rollout.service.id)
 
 
 def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase) -> bool:
@@ -132,11 +154,13 @@ def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase
         return False
     if not rollout.status.changes:
         return service.update == UpdateState.ROLLBACK_PAUSED
-    is_open = any(c.version == former and c.is_intact(service) for c in rollout.status.changes)
+    is_open = any(
+        c.version == former and c.matches_task_template(service) for c in rollout.status.changes
+    )
     return is_open and phase == Phase.FAILED
 
 
-def call_off_rollback(rollout: ServiceRollout) -> None:
+def cancel_rollback(rollout: ServiceRollout) -> None:
     """Keep the versions without a verdict on which a service has now baked.
 
     Swarm undoes a rollback to a revoked value, and each further one would stop healthy tasks.
@@ -144,11 +168,13 @@ def call_off_rollback(rollout: ServiceRollout) -> None:
     service = rollout.service
     for version in rollout.versions:
         is_new = version.has_a_try_left(service.id) and version.came_without_rollout(service.id)
-        is_back = recovery.is_tried_in_place(rollout, rollout.bindings[version.secret])
-        if not (is_new or is_back or version.is_undecided_for(service.id)):
+        is_being_tried = recovery.is_tried_despite_due_rollback(
+            rollout, rollout.bindings[version.secret]
+        )
+        if not (is_new or is_being_tried or version.is_undecided_for(service.id)):
             continue
         if record := version.open_record(service.id):
-            records.close(rollout, SecretChange(version, record))
+            records.close_record(rollout, SecretChange(version, record))
         else:
             why = f"{service.name} has stayed up on it after all"
             records.lift_quarantine(rollout, version, why)

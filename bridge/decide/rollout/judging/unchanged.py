@@ -7,7 +7,7 @@ from bridge.model.stored.same_content import with_other_content
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def has_proven_bytes(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def has_same_bytes_as_proven(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a version has the bytes of the working one that it replaced on a service.
 
     A patch of one field gives every secret of the path a version, and each leaves its alias.
@@ -19,8 +19,8 @@ def has_proven_bytes(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if baseline_ids is not None:
         former = next((other for other in older if baseline_ids == {other.id}), None)
     else:  # a deploy has brought it
-        former = target.proven_before(version, service_id)
+        former = target.good_version_before(version, service_id)
     if former is None or former.is_quarantined_for(service_id):
         return False
-    has_worked = former.may_be_followed or former.has_baked(service_id)
+    has_worked = former.is_rollout_complete or former.has_baked(service_id)
     return has_worked and former not in with_other_content(version, older)

@@ -1,11 +1,12 @@
 """The verdict on each version of an update that has failed.
 
-``RULES`` is read from the top, and the first match decides. A ``Blameless`` verdict lets the
-version be rolled out again, or leaves it where it is. Any other one sets it aside for the service:
+``VERDICT_RULES`` is read from the top, and the first match decides. A ``BlamelessVerdict`` verdict
+lets the version be rolled out again, or leaves it where it is. Any other one sets it aside for the
+service:
 
-- ``By.FAILURE``: it is the only possible cause, and goes to no further service.
-- ``By.SUSPECT``: another version may be the cause, so it gets one try alone.
-- ``By.SERVICE``: the service failed before too, so it is tried again.
+- ``QuarantineCause.FAILURE``: it is the only possible cause, and goes to no further service.
+- ``QuarantineCause.SUSPECT``: another version may be the cause, so it gets one try alone.
+- ``QuarantineCause.SERVICE``: the service failed before too, so it is tried again.
 
 A change's *record* was written just before the update, and says how the service was doing then.
 A version is *proven* once all its services have stayed up on it. Nothing here revises a verdict.
@@ -20,26 +21,26 @@ from enum import Enum, auto
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.recovery import steps_to_restart
-from bridge.decide.rollout.judging.unchanged import has_proven_bytes
+from bridge.decide.rollout.judging.unchanged import has_same_bytes_as_proven
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.hung import ended_with_its_node
+from bridge.decide.services.hung import blamed_task_lost_its_node
 from bridge.decide.services.unstarted import (
-    AFTER_SHORT_RUN,
-    Hindrance,
+    STEPS_AFTER_SHORT_RUN,
+    StartObstacle,
     block_reason,
 )
 from bridge.former_paths import retired_names
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.task_history import CRASHES, RECOVERED
-from bridge.model.text.times import moment
+from bridge.model.swarm.task_history import CRASH_OUTCOMES, RECOVERY_PERIOD
+from bridge.model.text.times import parse_seconds
 
 
-class Blameless(Enum):
-    """The verdicts that do not blame a version. All others are values of ``By``."""
+class BlamelessVerdict(Enum):
+    """The verdicts that do not blame a version. All others are values of ``QuarantineCause``."""
 
     NODE_LOST = auto()
     NEVER_STARTED = auto()
@@ -50,7 +51,7 @@ class Blameless(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class FailedUpdate:
     """A failed update.
 
     Attributes:
@@ -58,7 +59,7 @@ class Failure:
         why: The message that describes the failure.
         reverted: Whether Swarm has already rolled the update back, or a deploy has undone it.
         start_error: The engine's error, if Swarm rolled back for a task that never started, or
-            ``WITHIN_MONITOR``.
+            ``EXIT_WITHIN_MONITOR_MESSAGE``.
         short_run: See ``Blocked``.
     """
 
@@ -70,25 +71,27 @@ class Failure:
     short_run: bool = field(default=False, kw_only=True)
 
 
-def _node_lost(failure: Failure, _: SecretVersion) -> bool:
+def _was_node_lost(failure: FailedUpdate, _: SecretVersion) -> bool:
     rollout = failure.rollout
-    return failure.reverted and ended_with_its_node(rollout.service, rollout.observed)
+    return failure.reverted and blamed_task_lost_its_node(rollout.service, rollout.observed)
 
 
-def _never_started(failure: Failure, _: SecretVersion) -> bool:
+def _never_started(failure: FailedUpdate, _: SecretVersion) -> bool:
     return bool(failure.start_error)
 
 
-def _template_changed(failure: Failure, _: SecretVersion) -> bool:
+def _template_changed(failure: FailedUpdate, _: SecretVersion) -> bool:
     service = failure.rollout.service
-    return not (failure.reverted or any(change.is_intact(service) for change in failure.changes))
+    return not (
+        failure.reverted or any(change.matches_task_template(service) for change in failure.changes)
+    )
 
 
-def _locked_out(failure: Failure, version: SecretVersion) -> bool:
+def _had_other_dead_credential(failure: FailedUpdate, version: SecretVersion) -> bool:
     return _dead_credential(failure, version) is not None
 
 
-def _dead_credential(failure: Failure, version: SecretVersion) -> SecretVersion | None:
+def _dead_credential(failure: FailedUpdate, version: SecretVersion) -> SecretVersion | None:
     """Return another secret's credential that the failed tasks had, and that is or may be dead."""
     updated = {change.secret: change.version for change in failure.changes}
     for name, binding in failure.rollout.bindings.items():
@@ -96,14 +99,14 @@ def _dead_credential(failure: Failure, version: SecretVersion) -> SecretVersion 
         credential = updated.get(name, binding.current)
         if name == version.secret or credential is None:
             continue
-        if credential.id in binding.target.ended | binding.target.lapsed:
+        if credential.id in binding.target.ended | binding.target.presumed_expired_ids:
             return credential
-        if credential == binding.current and binding.may_be_lost:
+        if credential == binding.current and binding.credential_may_be_lost:
             return credential
     return None
 
 
-def _proven(failure: Failure, version: SecretVersion) -> bool:
+def _is_proven(failure: FailedUpdate, version: SecretVersion) -> bool:
     if version.is_proved_for(failure.rollout.service.id):
         return True
     # Unchanged bytes are no suspect. Alone they get a verdict, as file fields may have changed.
@@ -111,25 +114,29 @@ def _proven(failure: Failure, version: SecretVersion) -> bool:
     updated = {change.secret for change in failure.changes}
     updated |= {v.secret for v in failure.rollout.versions if v.is_rolling_to(service_id)}
     has_company = bool(updated - {version.secret})
-    return has_company and has_proven_bytes(failure.rollout, version)
+    return has_company and has_same_bytes_as_proven(failure.rollout, version)
 
 
-def _reverted_with_a_candidate(failure: Failure, version: SecretVersion) -> bool:
-    return failure.reverted and _proven(failure, version) and _other_candidate(failure, version)
+def _reverted_with_a_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
+    return (
+        failure.reverted and _is_proven(failure, version) and _had_other_candidate(failure, version)
+    )
 
 
-def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
+def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
     """Match if the service was unhealthy or had never baked before, while another secret waits.
 
     That secret may be the cause although its version is good: a value can fail after ``bake``.
     """
     rollout, service_id = failure.rollout, failure.rollout.service.id
     mark = version.asides.get(service_id)
-    if mark and (mark.tried or mark.by != By.SUSPECT):
+    if mark and (mark.tried or mark.by != QuarantineCause.SUSPECT):
         return False  # a version gets one try alone, and no more (I11)
     versions = rollout.bindings[version.secret].target.mirrors
     never_baked = any(v.open_record(service_id) for v in versions if v.order < version.order)
-    failed_before = _unhealthy_before(failure, version) or crashed_before(rollout, failure.changes)
+    failed_before = _was_unhealthy_before(failure, version) or crashed_before_update(
+        rollout, failure.changes
+    )
     if not (never_baked or failed_before):
         return False
     return _other_secret_waits(rollout, version)
@@ -137,40 +144,47 @@ def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
 
 def _other_secret_waits(rollout: ServiceRollout, version: SecretVersion) -> bool:
     for name, binding in rollout.bindings.items():
-        is_waiting = (binding.swap or _may_have_ended(binding)) and name != version.secret
+        is_waiting = (
+            binding.swap or _credential_may_be_invalid(binding)
+        ) and name != version.secret
         if is_waiting and not pause_of(rollout.context.swarm.pauses, name):
             return True
     return False
 
 
-def _unhealthy_before(failure: Failure, _: SecretVersion) -> bool:
+def _was_unhealthy_before(failure: FailedUpdate, _: SecretVersion) -> bool:
     return any(change.record.unhealthy for change in failure.changes)
 
 
-def crashed_before(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
+def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
     """Return whether a task has lately crashed on the baseline: between crashes, all may be up."""
     for change in changes:
-        baseline, since = change.record.before_ids, moment(change.record.at) - RECOVERED
-        if baseline and any(rollout.history.ended(CRASHES, after=since, having=baseline)):
+        baseline, since = (
+            change.record.baseline_ids,
+            parse_seconds(change.record.at) - RECOVERY_PERIOD,
+        )
+        if baseline and any(
+            rollout.history.tasks_with_outcome(CRASH_OUTCOMES, after=since, having=baseline)
+        ):
             return True
     return False
 
 
-def _may_have_ended(binding: Binding) -> bool:
-    return binding.has_ended or binding.may_be_lost
+def _credential_may_be_invalid(binding: Binding) -> bool:
+    return binding.has_invalid_credential or binding.credential_may_be_lost
 
 
-def _tried_alone(failure: Failure, version: SecretVersion) -> bool:
+def _was_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:
     mark = version.asides.get(failure.rollout.service.id)
     return mark is not None and mark.tried
 
 
-def _other_candidate(failure: Failure, version: SecretVersion) -> bool:
+def _had_other_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
     others = (change.version for change in failure.changes if change.version.id != version.id)
-    return not all(_proven(failure, other) for other in others)
+    return not all(_is_proven(failure, other) for other in others)
 
 
-def _doubtful_version_in_spec(failure: Failure, version: SecretVersion) -> bool:
+def _has_other_doubtful_version(failure: FailedUpdate, version: SecretVersion) -> bool:
     """Match if another version in the service's spec may have caused the failure."""
     service_id = failure.rollout.service.id
     for other in failure.rollout.versions:
@@ -183,70 +197,74 @@ def _doubtful_version_in_spec(failure: Failure, version: SecretVersion) -> bool:
             return True  # the credential that the service was rolled back to may have expired
         if not record and other.secret == version.secret:
             continue  # a stack deploy brought it, and the failed tasks did not have it
-        if not (_proven(failure, other) or other.rolled(service_id)):
+        if not (_is_proven(failure, other) or other.finished_rollout_to(service_id)):
             return True  # it has yet to bake
     return False
 
 
-RULES: Sequence[tuple[Callable[[Failure, SecretVersion], bool], Blameless | By]] = (
-    (_node_lost, Blameless.NODE_LOST),
-    (_never_started, Blameless.NEVER_STARTED),
-    (_template_changed, Blameless.TEMPLATE_CHANGED),
-    (_locked_out, Blameless.LOCKED_OUT),
-    (_reverted_with_a_candidate, Blameless.BYSTANDER),
-    (_proven, Blameless.PROVEN),
-    (_cure_may_be_waiting, By.SUSPECT),
-    (_unhealthy_before, By.SERVICE),
-    (_tried_alone, By.FAILURE),
-    (_other_candidate, By.SUSPECT),
-    (_doubtful_version_in_spec, By.SUSPECT),
+VERDICT_RULES: Sequence[
+    tuple[Callable[[FailedUpdate, SecretVersion], bool], BlamelessVerdict | QuarantineCause]
+] = (
+    (_was_node_lost, BlamelessVerdict.NODE_LOST),
+    (_never_started, BlamelessVerdict.NEVER_STARTED),
+    (_template_changed, BlamelessVerdict.TEMPLATE_CHANGED),
+    (_had_other_dead_credential, BlamelessVerdict.LOCKED_OUT),
+    (_reverted_with_a_candidate, BlamelessVerdict.BYSTANDER),
+    (_is_proven, BlamelessVerdict.PROVEN),
+    (_other_secret_may_be_cause, QuarantineCause.SUSPECT),
+    (_was_unhealthy_before, QuarantineCause.SERVICE),
+    (_was_tried_alone, QuarantineCause.FAILURE),
+    (_had_other_candidate, QuarantineCause.SUSPECT),
+    (_has_other_doubtful_version, QuarantineCause.SUSPECT),
 )
 
 
-def verdict(failure: Failure, version: SecretVersion) -> Blameless | By:
+def verdict_for(
+    failure: FailedUpdate, version: SecretVersion
+) -> BlamelessVerdict | QuarantineCause:
     """Return the verdict of the first rule that matches; if none does, the version has failed."""
-    for matches, outcome in RULES:
+    for matches, outcome in VERDICT_RULES:
         if matches(failure, version):
             return outcome
-    return By.FAILURE
+    return QuarantineCause.FAILURE
 
 
-def judge(failure: Failure) -> None:
+def judge_failed_update(failure: FailedUpdate) -> None:
     """Record and report the verdict on each version of a failed update."""
     rollout, service = failure.rollout, failure.rollout.service
-    verdicts = [(verdict(failure, change.version), change) for change in failure.changes]
+    verdicts = [(verdict_for(failure, change.version), change) for change in failure.changes]
     # Blame is written last: after a crash in between, a bystander would seem to have failed alone.
-    for outcome, change in sorted(verdicts, key=lambda pair: isinstance(pair[0], By)):
+    for outcome, change in sorted(verdicts, key=lambda pair: isinstance(pair[0], QuarantineCause)):
         version = change.version
         binding = rollout.bindings[version.secret]
-        if failure.reverted and outcome != Blameless.NODE_LOST:
+        if failure.reverted and outcome != BlamelessVerdict.NODE_LOST:
             rollout.reverted.add(binding.name)
         match outcome:
-            case Blameless.NODE_LOST:
+            case BlamelessVerdict.NODE_LOST:
                 why = f"Swarm rolled {service.name} back for a task that was lost with its node"
-                records.start_over(rollout, version, Reason.NODE_LOST, why)
-            case Blameless.BYSTANDER:
+                records.drop_record_to_retry(rollout, version, Reason.NODE_LOST, why)
+            case BlamelessVerdict.BYSTANDER:
                 why = f"Swarm rolled {service.name} back for another version, and this one comes"
-                records.start_over(rollout, version, Reason.SUPERSEDED, f"{why} again")
-            case Blameless.NEVER_STARTED:
+                records.drop_record_to_retry(rollout, version, Reason.SUPERSEDED, f"{why} again")
+            case BlamelessVerdict.NEVER_STARTED:
                 reason = block_reason(failure.start_error)
                 why = f"Swarm rolled the service back ({failure.start_error})"
-                cause = Hindrance(reason, why, short_run=failure.short_run)
-                records.block(rollout, version, cause, back=True)
-                steps = AFTER_SHORT_RUN if failure.short_run else ()
-                rollout.hold(binding.held(reason, why, steps=steps))
-            case Blameless.TEMPLATE_CHANGED:
+                cause = StartObstacle(reason, why, short_run=failure.short_run)
+                records.mark_blocked(rollout, version, cause, back=True)
+                steps = STEPS_AFTER_SHORT_RUN if failure.short_run else ()
+                rollout.hold_rollout(binding.make_hold(reason, why, steps=steps))
+            case BlamelessVerdict.TEMPLATE_CHANGED:
                 why = f"somebody else changed {service.name} during its roll ({failure.why})"
-                rollout.hold(binding.held(Reason.CHANGED_MEANWHILE, why))
-            case Blameless.LOCKED_OUT:
-                _await_credential(failure, version)
-            case Blameless.PROVEN:
+                rollout.hold_rollout(binding.make_hold(Reason.CHANGED_MEANWHILE, why))
+            case BlamelessVerdict.LOCKED_OUT:
+                _defer_verdict_for_credential(failure, version)
+            case BlamelessVerdict.PROVEN:
                 _blame_service(failure, change)
             case _:
                 _quarantine(failure, version, outcome)
 
 
-def _await_credential(failure: Failure, version: SecretVersion) -> None:
+def _defer_verdict_for_credential(failure: FailedUpdate, version: SecretVersion) -> None:
     """Blame nothing: the version is judged once the service has a working credential."""
     rollout, credential = failure.rollout, _dead_credential(failure, version)
     assert credential  # noqa: S101 - its rule has matched
@@ -267,30 +285,37 @@ def _await_credential(failure: Failure, version: SecretVersion) -> None:
     cannot_wait = binding.is_expiring and (is_paused or is_from_pipeline)
     if is_replaced or cannot_wait or binding.wanted != version:
         # The record must go first, or the next update's failure would count against it too.
-        records.start_over(rollout, version, Reason.SUPERSEDED, message)
+        records.drop_record_to_retry(rollout, version, Reason.SUPERSEDED, message)
 
 
-def _quarantine(failure: Failure, version: SecretVersion, by: By) -> None:
+def _quarantine(failure: FailedUpdate, version: SecretVersion, by: QuarantineCause) -> None:
     rollout, why = failure.rollout, failure.why
-    if _unhealthy_before(failure, version):
+    if _was_unhealthy_before(failure, version):
         why += "; the service was unhealthy before"
-    rollout.report(version.secret, State.DEGRADED, records.REASONS[by], why)
-    everywhere = rollout.context.rollout.all_go_back and by == By.FAILURE
+    rollout.report(version.secret, State.DEGRADED, records.REASON_BY_QUARANTINE_CAUSE[by], why)
+    everywhere = rollout.context.rollout.all_go_back and by == QuarantineCause.FAILURE
     existing = version.asides.get("" if everywhere else rollout.service.id)
     if existing is None or existing.by != by:
         records.quarantine(
-            rollout, version, by, why, everywhere=everywhere, undecided=by != By.FAILURE
+            rollout,
+            version,
+            by,
+            why,
+            everywhere=everywhere,
+            undecided=by != QuarantineCause.FAILURE,
         )
 
 
-def _blame_service(failure: Failure, change: SecretChange) -> None:
+def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     """Leave the service on a proven version, unless it has a former one to return to."""
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:
         # Without a mark the version would be rolled out again.
         is_newest = version in rollout.bindings[version.secret].target.mirrors[:1]
-        undecided = is_newest and _unhealthy_before(failure, version)
-        records.quarantine(rollout, version, By.SERVICE, failure.why, undecided=undecided)
+        undecided = is_newest and _was_unhealthy_before(failure, version)
+        records.quarantine(
+            rollout, version, QuarantineCause.SERVICE, failure.why, undecided=undecided
+        )
         return
 
     message = failure.why
@@ -301,15 +326,15 @@ def _blame_service(failure: Failure, change: SecretChange) -> None:
         )
     steps = steps_to_restart(rollout)
     rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, steps)
-    former = rollout.bindings[version.secret].target.before_rollback(service.id)
+    former = rollout.bindings[version.secret].target.version_before_rollback(service.id)
     if former and version.order < former.order:
         # An operator's rollback led here. The mark lets the service return to its former version.
-        records.quarantine(rollout, version, By.SERVICE, failure.why)
-    elif _was_proved_without(rollout, change):
-        records.quarantine(rollout, version, By.SERVICE, failure.why)
+        records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
+    elif _became_good_without_service(rollout, change):
+        records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
 
 
-def _was_proved_without(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _became_good_without_service(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether a version became good while the service, as for want of a node, stayed behind.
 
     It has kept its former version in use, so nobody was told to revoke that.
@@ -317,13 +342,22 @@ def _was_proved_without(rollout: ServiceRollout, change: SecretChange) -> bool:
     version, record, service = change.version, change.record, rollout.service
     if record.back or record.baked or record.untried or record.repairs:
         return False
-    if not 0 < service.created < moment(version.good):
+    if not 0 < service.created < parse_seconds(version.good):
         return False
     target = rollout.bindings[change.secret].target
-    baseline = (v for v in target.mirrors if v.id in record.before_ids and v.order < version.order)
+    baseline = (
+        v for v in target.mirrors if v.id in record.baseline_ids and v.order < version.order
+    )
     return any(
-        v.may_be_followed and not v.quarantined and not target.why_withheld(v) for v in baseline
+        v.is_rollout_complete and not v.quarantined and not target.why_withheld(v) for v in baseline
     )
 
 
 __getattr__ = retired_names(__name__)
+
+
+# Former names, which are released.
+Blameless = BlamelessVerdict
+Failure = FailedUpdate
+verdict = verdict_for
+judge = judge_failed_update

@@ -5,17 +5,24 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.rollback import return_without_resume, undo_steps
+from bridge.decide.rollout.binding.rollback import (
+    step_back_to_former_version,
+    steps_to_undo_rollback,
+)
 from bridge.decide.rollout.judging import recovery
-from bridge.decide.rollout.judging.records import REASONS, changed_at
+from bridge.decide.rollout.judging.records import REASON_BY_QUARANTINE_CAUSE, last_rollout_event_at
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.jobs import either_kind, left_at_zero, steps_to_run
-from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
-from bridge.decide.rollout.situations.restarts import hidden_loop_expiry
-from bridge.decide.rollout.situations.together import steps_for_several
-from bridge.decide.services.progress import VANISHING
+from bridge.decide.rollout.situations.jobs import (
+    scaled_to_zero_message,
+    steps_to_declare_job_or_server,
+    steps_to_run_job,
+)
+from bridge.decide.rollout.situations.joint_retries import steps_for_joint_retry
+from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
+from bridge.decide.rollout.situations.restarts import hidden_crash_loop_expiry
+from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.adoption import steps_after_adoption
-from bridge.decide.versions.failing import fails_after_all
+from bridge.decide.versions.failing import crashes_after_rollout
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -26,10 +33,10 @@ from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import FAILURES, By, Quarantine
+from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Service, UpdateState
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 
@@ -37,18 +44,18 @@ TIME_FOR_VERDICT = 20.0
 """Seconds from the start of an update in which its crashes are left to Swarm and the verdict."""
 
 
-def report_spec(rollout: ServiceRollout, binding: Binding) -> None:
+def report_spec_findings(rollout: ServiceRollout, binding: Binding) -> None:
     """Add the findings and notices that follow from the spec alone."""
     name, files = binding.name, binding.files
     if files.changes and not binding.swap:
         message = f"{', '.join(files.changes)} with the next roll"
-        notice = binding.held(Reason.FIELDS_CHANGED, message)
+        notice = binding.make_hold(Reason.FIELDS_CHANGED, message)
         rollout.notices.append(notice)
-        rollout.add(notice.as_finding(Rank.FIELDS_CHANGED, State.SYNCED))
+        rollout.add_finding(notice.as_finding(Rank.FIELDS_CHANGED, State.SYNCED))
     if files.shared and (files.changes or files.adds) and not binding.hold:
-        rollout.notices.append(binding.held(Reason.FIELDS_SHARED, files.shared))
+        rollout.notices.append(binding.make_hold(Reason.FIELDS_SHARED, files.shared))
     if binding.ends:
-        rollout.notices.append(binding.held(Reason.TEMPLATING_ENDS, binding.ends))
+        rollout.notices.append(binding.make_hold(Reason.TEMPLATING_ENDS, binding.ends))
 
     if binding.wanted is None or not (binding.current or binding.swap):
         # There is no version to give the service, so it is not synced.
@@ -68,12 +75,14 @@ def report_health(rollout: ServiceRollout) -> None:
         message = f"tasks that were lost with a node are being replaced; {observed.progress.text}"
         for version in rollout.versions:
             rollout.report(version.secret, State.ROLLING, Reason.NODE_LOST, message)
-    elif rollout.unhealthy or observed.refuted or observed.crashing:
-        _report_unhealthy(rollout, observed.refuted or observed.crashing or observed.progress.story)
+    elif rollout.lacks_tasks_outside_update or observed.refuted or observed.crashing:
+        _report_unhealthy(
+            rollout, observed.refuted or observed.crashing or observed.progress.text_with_error
+        )
     elif rollout.status.baked_at is not None and not rollout.baked:
         for version in rollout.versions:
-            if not (version.may_be_followed or version.rolled(rollout.service.id)):
-                rollout.report(version.secret, State.ROLLING, *observed.baking)
+            if not (version.is_rollout_complete or version.finished_rollout_to(rollout.service.id)):
+                rollout.report(version.secret, State.ROLLING, *observed.bake_status)
 
 
 def report_unproven(rollout: ServiceRollout) -> None:
@@ -83,12 +92,12 @@ def report_unproven(rollout: ServiceRollout) -> None:
     ``report_health`` is silent during another update.
     """
     service, observed = rollout.service, rollout.observed
-    if rollout.baked or service.reruns or not service.desired_tasks:
+    if rollout.baked or service.update_would_rerun or not service.desired_tasks:
         return
     for version in rollout.versions:
-        if not (version.may_be_followed or version.rolled(service.id)) and rollout.is_synced(
-            version.secret
-        ):
+        if not (
+            version.is_rollout_complete or version.finished_rollout_to(service.id)
+        ) and rollout.is_synced(version.secret):
             rollout.report(version.secret, State.ROLLING, Reason.ROLLING, observed.progress.text)
 
 
@@ -99,19 +108,23 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
     up may have no rollback target. Nor does a command know the deaths that the leader has watched.
     """
     service, now = rollout.service, rollout.context.now
-    if service.torn or service.reruns:
+    if service.torn or service.update_would_rerun:
         return
     if not rollout.observed.crashing:
         _report_suspected_loop(rollout)
         return
-    loop = rollout.history.loop_to_report(now)
-    if loop is None or loop.latest.refused:
+    loop = rollout.history.failure_loop_to_report(now)
+    if loop is None or loop.latest.failed_to_start:
         return  # a task that never started blocks the rollout instead
     if loop.latest.seen < service.update_started + TIME_FOR_VERDICT:
         return  # a verdict says more, and `wait` ends with the first failure that it sees
-    names = [name for name in _changed_last(rollout) if outlook_of(rollout, name) != Outlook.STUCK]
+    names = [
+        name
+        for name in _secrets_rolled_last(rollout)
+        if outlook_of(rollout, name) != RolloutOutlook.STUCK
+    ]
     if names and not rollout.status.lacks_tasks:
-        recovered_at = loop.latest.seen + RECOVERED
+        recovered_at = loop.latest.seen + RECOVERY_PERIOD
         if recovered_at <= now:
             return
         rollout.wake.append(recovered_at)
@@ -123,22 +136,22 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
 def _report_suspected_loop(rollout: ServiceRollout) -> None:
     if rollout.status.changes:
         return  # the verdict on its rollout says more
-    if loop := rollout.history.suspected_loop(rollout.context.now):
+    if loop := rollout.history.suspected_crash_loop(rollout.context.now):
         rollout.wake.append(loop.expires_at)
         message = "a task has crashed soon after Swarm started it"
-    elif expires_at := hidden_loop_expiry(rollout):
+    elif expires_at := hidden_crash_loop_expiry(rollout):
         rollout.wake.append(expires_at)
-        message = VANISHING
-        if rollout.service.declared is None:
+        message = VANISHING_TASKS_MESSAGE
+        if rollout.service.configured_kind is None:
             message += "; a service whose tasks exit by design needs `kind: worker`"
     else:
         return
     reason = Reason.SERVICE_UNHEALTHY
-    for name in _changed_last(rollout):
+    for name in _secrets_rolled_last(rollout):
         rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 
 
-def report_given_up(rollout: ServiceRollout) -> None:
+def report_swarm_gave_up(rollout: ServiceRollout) -> None:
     """Report a rollout that waits for a task which Swarm will not start.
 
     An update skips a slot whose last task, before ``max_attempts`` ran out, had the same spec.
@@ -146,8 +159,8 @@ def report_given_up(rollout: ServiceRollout) -> None:
     if rollout.status.phase != Phase.PROGRESSING or rollout.service.update != UpdateState.COMPLETED:
         return
     progress = rollout.observed.progress
-    if progress.good and rollout.history.has_given_up():
-        _report_unhealthy(rollout, progress.story)
+    if progress.good and rollout.history.has_swarm_given_up():
+        _report_unhealthy(rollout, progress.text_with_error)
 
 
 def report_down(rollout: ServiceRollout) -> None:
@@ -161,55 +174,55 @@ def report_down(rollout: ServiceRollout) -> None:
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
     """Return whether lost nodes explain all that is wrong with a service, and Swarm repairs it."""
     observed, context = rollout.observed, rollout.context
-    if not rollout.unhealthy or observed.crashing:
+    if not rollout.lacks_tasks_outside_update or observed.crashing:
         return False
     since = context.now - context.rollout.timeout
     return rollout.history.is_replacing_lost_tasks(since)
 
 
-def report_exit(rollout: ServiceRollout) -> None:
+def report_exited_service(rollout: ServiceRollout) -> None:
     """Report a job whose latest run has failed, or a service that may be a stopped server."""
     service = rollout.service
     if not service.is_job:
         message = "its tasks have exited with 0, and are not restarted"
         # Only the log tells a finished job from a server that gave up on a wrong value.
         inspect, read_log, *remedies = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
-        declare, *alternatives = either_kind(service)
+        declare, *alternatives = steps_to_declare_job_or_server(service)
         steps = (inspect, read_log, replace(declare, then=True), *alternatives, *remedies)
         _report_unhealthy(rollout, message, steps)
-    elif failed := rollout.history.failed_run():
+    elif failed := rollout.history.latest_crashed_run():
         _report_unhealthy(rollout, f"its latest run has failed; a task reported: {failed.error}")
 
 
 def report_job_at_zero(rollout: ServiceRollout) -> None:
     """Report a job at 0 with the step that runs it, and a start that has run nothing."""
     service, swarm = rollout.service, rollout.context.swarm
-    if service.desired_tasks or not (service.is_job and service.has_count):
+    if service.desired_tasks or not (service.is_job and service.is_scalable):
         return
-    if _is_started_in_vain(service, swarm):
+    if _is_forced_at_zero_replicas(service, swarm):
         message = "it was started with `--force`, which runs nothing at 0"
-        _report_unhealthy(rollout, message, steps_to_run(service, swarm))
-    elif note := left_at_zero(service, swarm):
-        steps = steps_to_run(service, swarm)
+        _report_unhealthy(rollout, message, steps_to_run_job(service, swarm))
+    elif note := scaled_to_zero_message(service, swarm):
+        steps = steps_to_run_job(service, swarm)
         for name in rollout.bindings:
             rollout.report(name, State.SYNCED, Reason.UP_TO_DATE, note, steps)
 
 
-def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
+def _is_forced_at_zero_replicas(job: Service, swarm: SwarmView) -> bool:
     """Return whether somebody forces updates of a job that the bridge has updated at 0."""
     record = swarm.latest_record(job)
-    if record is None or not record.untried or job.scheduled:
+    if record is None or not record.untried or job.started_by_cronjob:
         return False
     # The general key scales no job that was forced before, so this one has been forced since.
-    forced_since = record.scaled_from and job.forced and not job.scales_to_zero
-    return bool(job.forced_last or forced_since)
+    forced_since = record.scaled_from and job.was_ever_forced and not job.scales_to_zero
+    return bool(job.last_write_forced or forced_since)
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) -> None:
     """Degrade the secrets that may be the cause, and warn on the others."""
     versions, reason = rollout.versions, Reason.SERVICE_UNHEALTHY
     steps = steps or recovery.steps_to_restart(rollout)
-    last = _changed_last(rollout)
+    last = _secrets_rolled_last(rollout)
     hint = ""
     if len(last) < len(versions):
         hint = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
@@ -227,19 +240,22 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
 
 def _possible_causes(rollout: ServiceRollout) -> set[str]:
     """Name the secrets that changed last, and those whose version is unproven or has ended."""
-    names = _changed_last(rollout)
+    names = _secrets_rolled_last(rollout)
     for version in rollout.versions:
-        if not version.may_be_followed or rollout.bindings[version.secret].has_ended:
+        if (
+            not version.is_rollout_complete
+            or rollout.bindings[version.secret].has_invalid_credential
+        ):
             names.add(version.secret)
     return names
 
 
-def _changed_last(rollout: ServiceRollout) -> set[str]:
+def _secrets_rolled_last(rollout: ServiceRollout) -> set[str]:
     """Return the names of the secrets that were rolled last; all, if none was ever rolled."""
     times = {}
     for version in rollout.versions:
         target = rollout.bindings[version.secret].target
-        times[version.secret] = changed_at(rollout.service, target.own)
+        times[version.secret] = last_rollout_event_at(rollout.service, target.all_versions)
     latest = max((at for at in times.values() if at is not None), default=None)
     return {name for name, at in times.items() if at == latest}
 
@@ -247,33 +263,33 @@ def _changed_last(rollout: ServiceRollout) -> set[str]:
 def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
     """Say that a failing service has yet to prove a candidate; empty for any other version."""
     service, context = rollout.service, rollout.context
-    if version.may_be_followed:
+    if version.is_rollout_complete:
         return ""
-    if service.is_job and rollout.history.failed_run() and not version.leased:
+    if service.is_job and rollout.history.latest_crashed_run() and not version.leased:
         return f"; no run has worked on {version.docker_name}"
-    if fails_after_all(service, version, context.swarm, context.now):
+    if crashes_after_rollout(service, version, context.swarm, context.now):
         return f"; {version.docker_name} is not good until the service recovers"
     return ""
 
 
-def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
+def report_outdated_tasks(rollout: ServiceRollout, binding: Binding) -> None:
     """Let no secret be ``Synced`` while a task has another version than the spec.
 
     That happens without an open rollout if a deploy has brought the version.
     """
     service, name, version = rollout.service, binding.name, binding.current
-    if version is None or service.reruns:
+    if version is None or service.update_would_rerun:
         return
     if not rollout.is_synced(name):
         return  # a rollout or a failure explains such tasks
     others = (task for task in rollout.observed.tasks if version.id not in task.secret_ids)
-    behind = [task for task in others if task.live and not task.ghost]
+    behind = [task for task in others if task.live and not task.is_stranded_on_lost_node]
     if not behind:
         return
     message = f"{version.docker_name} has not reached {len(behind)} of its tasks yet"
-    if rollout.updating or all(task.ending for task in behind):
+    if rollout.updating or all(task.should_stop for task in behind):
         rollout.report(name, State.ROLLING, Reason.ROLLING, message)
-    elif service.update in MOVING:
+    elif service.update in UPDATE_IN_PROGRESS:
         message += ", and somebody else's update has outlasted rollout.timeout"
         rollout.report(name, State.HELD, Reason.SERVICE_BUSY, message)
     else:
@@ -284,7 +300,7 @@ def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
 def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     """Report that the newest version is quarantined for a service."""
     target, service = binding.target, rollout.service
-    mark = target.mirrors[0].aside_for(service.id) if target.mirrors else None
+    mark = target.mirrors[0].quarantine_for(service.id) if target.mirrors else None
     if mark is None:
         return
     newest = target.mirrors[0]
@@ -292,21 +308,21 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         _report_failed_rollback(rollout, binding)
         return
     message = f"{newest.docker_name} is set aside: {mark.why}"
-    if mark.by == By.OPERATOR:
+    if mark.by == QuarantineCause.OPERATOR:
         _report_operators_rollback(rollout, binding, mark, message)
         return
-    if mark.by in FAILURES:
+    if mark.by in FAILURE_CAUSES:
         message = _failure_message(rollout, binding, newest, mark.why)
-    has_failed_here = mark.by in FAILURES and service.id in newest.asides
-    has_recovered = has_failed_here and _is_back(rollout, binding, newest)
-    is_undecided = recovery.awaits_recovery(binding) and not newest.failed_services
-    steps = steps_for_several(rollout, binding.name)
+    has_failed_here = mark.by in FAILURE_CAUSES and service.id in newest.asides
+    has_recovered = has_failed_here and _has_recovered_from(rollout, binding, newest)
+    is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_services
+    steps = steps_for_joint_retry(rollout, binding.name)
     if is_undecided:
-        message = f"{message.removesuffix('.')}. {recovery.outlook(rollout, binding)}."
+        message = f"{message.removesuffix('.')}. {recovery.next_try_message(rollout, binding)}."
         steps = recovery.steps_without_verdict(rollout, newest)
-    elif mark.by == By.SERVICE:
+    elif mark.by == QuarantineCause.SERVICE:
         steps = (
-            *recovery.steps_for_release(rollout, newest),
+            *recovery.steps_for_broken_release(rollout, newest),
             *USUAL_STEPS[Reason.SERVICE_UNHEALTHY],
             RETRY,
         )
@@ -315,13 +331,13 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         secret=binding.name,
         service=service.name,
         state=State.DEGRADED,
-        reason=Reason.SERVICE_UNHEALTHY if is_undecided else REASONS[mark.by],
+        reason=Reason.SERVICE_UNHEALTHY if is_undecided else REASON_BY_QUARANTINE_CAUSE[mark.by],
         message=message,
         is_named=has_failed_here,
         error=cause_of_failure(mark.why) if has_recovered and not is_undecided else "",
         steps=steps,
     )
-    rollout.add(finding)
+    rollout.add_finding(finding)
 
 
 def _report_operators_rollback(
@@ -337,16 +353,19 @@ def _report_operators_rollback(
         former = binding.current.docker_name
         message += f". {former} had been declared unused, so its value may be revoked already"
         steps = _steps_on_retired_value(binding, former)
-    hold = binding.held(Reason.SET_ASIDE, message, steps=steps)
+    hold = binding.make_hold(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:
         return  # `rollback --wait` would take the finding for success, and the tasks are unknown
-    rollout.add(hold.as_finding(Rank.SET_ASIDE))
+    rollout.add_finding(hold.as_finding(Rank.SET_ASIDE))
     if failure is None:
         _report_failed_rollback(rollout, binding)
     elif failure.reason == Reason.SERVICE_UNHEALTHY:
         text = f"{failure.message}; {message}"
-        steps = (*undo_steps(binding.target, rollout.service.id), *USUAL_STEPS[failure.reason])
+        steps = (
+            *steps_to_undo_rollback(binding.target, rollout.service.id),
+            *USUAL_STEPS[failure.reason],
+        )
         rank = Rank.FAILS_AFTER_ROLLBACK
         rollout.report(binding.name, State.DEGRADED, failure.reason, text, steps, rank=rank)
 
@@ -369,7 +388,11 @@ def _steps_on_retired_value(binding: Binding, former: str) -> Steps:
     Tasks may stay up on a revoked value, so nothing else would report that.
     """
     newest = binding.target.mirrors[0]
-    if newest.withdrawn or not newest.may_be_followed or binding.target.why_withheld(newest):
+    if (
+        newest.is_quarantined_for_all
+        or not newest.is_rollout_complete
+        or binding.target.why_withheld(newest)
+    ):
         return ()  # `rollback` has warned of it, or the newest version is no known cure
     when = f"the value of {former} is revoked, or the rollback was a mistake"
     resume = Step(f"let it have {newest.docker_name} again", Command("resume"), when=when)
@@ -377,7 +400,7 @@ def _steps_on_retired_value(binding: Binding, former: str) -> Steps:
     return resume, *(step for step in usual if step.action != resume.action)
 
 
-def _is_back(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
+def _has_recovered_from(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
     """Return whether a service has left a failed version, and has all its tasks again."""
     if binding.current in (None, failed) or rollout.status.lacks_tasks:
         return False
@@ -394,8 +417,8 @@ def _failure_message(
     """Return where a version failed, the cause, and which version the service has now."""
     service, current = rollout.service, binding.current
     # A mark for all services does not say which one failed.
-    place = f" on {service.name}" if service.id in failed.asides else ""
-    text = f"{failed.name} failed{place}: {cause_of_failure(why)}"
+    on_service = f" on {service.name}" if service.id in failed.asides else ""
+    text = f"{failed.name} failed{on_service}: {cause_of_failure(why)}"
     if not text.endswith("."):
         text += "."
     if current == failed:
@@ -407,7 +430,7 @@ def _failure_message(
         former = current.docker_name  # the path has counted from 1 again
     if _has_task_on(rollout, failed):
         return f"{text} The service is not yet back on {former}."
-    if not place:
+    if not on_service:
         return f"{text} The service is on {former}."
     if rollout.status.lacks_tasks:
         return f"{text} The service is back on {former}, but not all its tasks are up."
@@ -417,16 +440,22 @@ def _failure_message(
 def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
     """Report a service that failed on an operator's rollback target, and has another version."""
     target, current, service_id = binding.target, binding.current, rollout.service.id
-    chosen = target.chosen
+    chosen = target.operator_rollback_target
     if chosen is None or current is None or chosen == current:
         return
-    if (mark := chosen.aside_for(service_id)) and mark.by in FAILURES:
+    if (mark := chosen.quarantine_for(service_id)) and mark.by in FAILURE_CAUSES:
         text = f"it could not be rolled back to {chosen.docker_name}: {mark.why}"
         text += f"; it has {current.docker_name}"
-        steps = undo_steps(target, service_id)
-        if current == target.before_rollback(service_id):
+        steps = steps_to_undo_rollback(target, service_id)
+        if current == target.version_before_rollback(service_id):
             text += " again"
             undo = Step("undo the rollback", Command("resume"))
-            steps = (return_without_resume(target, service_id) or undo,)
+            steps = (step_back_to_former_version(target, service_id) or undo,)
         rank = Rank.VERSION_FAILED
         rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)
+
+
+# Former names, which are released.
+report_spec = report_spec_findings
+report_exit = report_exited_service
+report_tasks_behind = report_outdated_tasks

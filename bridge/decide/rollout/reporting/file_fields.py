@@ -10,10 +10,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.rollout.judging.records import reverted_fields
+from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.rollout.judging.records import was_file_field_update_reverted
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -21,35 +21,37 @@ from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
 
 
-def fields_asked(targets: Sequence[Target], context: Context) -> dict[str, str]:
+def open_file_field_requests(targets: Sequence[SecretTarget], context: Context) -> dict[str, str]:
     """Map each secret with an open request to the reason for refusing it; empty to apply it."""
     if context.desired.apply_fields:
         return {target.secret.name: "" for target in targets}
     names = {name for name, request in context.swarm.fields.items() if not request.refused}
-    return {t.secret.name: _refusal(t, context.swarm) for t in targets if t.secret.name in names}
+    return {
+        t.secret.name: _refusal_reason(t, context.swarm) for t in targets if t.secret.name in names
+    }
 
 
-def _refusal(target: Target, swarm: SwarmView) -> str:
+def _refusal_reason(target: SecretTarget, swarm: SwarmView) -> str:
     for version in target.mirrors:
         for service in swarm.services_by_secret.get(version.id, ()):
-            if reverted_fields(version, service):
+            if was_file_field_update_reverted(version, service):
                 return f"the update of {service.name} was rolled back ({service.update_message})"
     return ""
 
 
-def answer_fields(
+def answer_file_field_requests(
     refusals: Mapping[str, str], users: Mapping[str, Sequence[ServiceRollout]], swarm: SwarmView
 ) -> Decision:
     """Remove the finished requests, and record and report the refused ones.
 
     Args:
-        refusals: The result of ``fields_asked``.
+        refusals: The result of ``open_file_field_requests``.
         users: The services of each secret, by the secret's name.
     """
     notes, holds = [], []
     for name, request in sorted(swarm.fields.items()):
         label, refused = FIELDS + name, refusals.get(name, "")
-        if not any(_differs(rollout, name) for rollout in users.get(name, ())):
+        if not any(_lacks_configured_fields(rollout, name) for rollout in users.get(name, ())):
             why = f"no service has other file fields for {name} than the configuration"
             notes.append(NoteState(name, {}, {label: request.write()}, Reason.WISHED, why))
         elif refused:
@@ -58,13 +60,21 @@ def answer_fields(
         if why := refused or request.refused:
             message = f"its changed file fields are not applied: {why}"
             holds.append(Hold(secret=name, reason=Reason.WISH_REFUSED, message=message))
-    return Decision(chains=one_by_one(*notes), holds=tuple(holds))
+    return Decision(chains=independent_chains(*notes), holds=tuple(holds))
 
 
-def _differs(rollout: ServiceRollout, name: str) -> bool:
+def _lacks_configured_fields(rollout: ServiceRollout, name: str) -> bool:
     """Return whether a service other than a job has yet to get the configured file fields.
 
     An open rollout counts as a difference, because it may still be rolled back.
     """
     is_open = any(change.secret == name for change in rollout.status.changes)
-    return bool(is_open or rollout.bindings[name].files.changes) and not rollout.service.reruns
+    return (
+        bool(is_open or rollout.bindings[name].files.changes)
+        and not rollout.service.update_would_rerun
+    )
+
+
+# Former names, which are released.
+fields_asked = open_file_field_requests
+answer_fields = answer_file_field_requests

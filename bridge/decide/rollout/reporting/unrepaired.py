@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.damage import Damage
+from bridge.decide.rollout.binding.damage import SpecDamage
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.step import Command, Shell, Step, Steps
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import Family, Reason, State
+from bridge.model.reasons import Reason, ReasonFamily, State
 
-_OTHER_WITHHOLDING = frozenset(
+_OTHER_WITHHOLDING_REASONS = frozenset(
     (Reason.DRIFTED, Reason.STATE_LOST, Reason.SWARM_REFUSED, Reason.RELEASE_FAILED)
 )
 
@@ -24,11 +24,18 @@ _LIFTING_STEPS = {
 """The usual steps for these holds begin with one that a failing service has no time for."""
 
 
-def hold_beside_removed_secret(rollout: ServiceRollout) -> None:
+def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
     """Hold an update that would keep a removed Docker secret: the engine would refuse it."""
     if not rollout.ready:
         return
-    blocker = next((binding for binding in _unchanged(rollout) if binding.dangling), None)
+    blocker = next(
+        (
+            binding
+            for binding in _bindings_not_being_updated(rollout)
+            if binding.names_removed_secret
+        ),
+        None,
+    )
     if blocker is None:
         return
     message = (
@@ -37,23 +44,27 @@ def hold_beside_removed_secret(rollout: ServiceRollout) -> None:
     )
     hold = _hold_of(blocker, rollout)
     if blocker.target.create or blocker.name in rollout.reverted or (hold and hold.waits):
-        rollout.defer(b.held(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready)
+        rollout.defer_changes(
+            b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready
+        )
         return
     status = Shell(("vault-bridge", "status", blocker.name), only_shows=True)
     steps = (Step(f"take the step that the status of {blocker.name} gives", status),)
-    rollout.defer(b.held(Reason.SWARM_REFUSED, message, steps=steps) for b in rollout.ready)
+    rollout.defer_changes(
+        b.make_hold(Reason.SWARM_REFUSED, message, steps=steps) for b in rollout.ready
+    )
 
 
-def report_held_failure(rollout: ServiceRollout) -> None:
+def report_failing_while_held(rollout: ServiceRollout) -> None:
     """Let no hold hide that a service fails, and no failure hide the hold of its update."""
-    if rollout.service.torn or rollout.service.reruns:
+    if rollout.service.torn or rollout.service.update_would_rerun:
         return  # nothing is known of the first, and a job has its own reports
-    failure = _failure(rollout)
+    failure = _failure_message(rollout)
     if failure is None:
         return
-    for binding in _unchanged(rollout):
+    for binding in _bindings_not_being_updated(rollout):
         hold = _hold_of(binding, rollout)
-        if hold and hold.waits and hold.reason.family != Family.GATE:
+        if hold and hold.waits and hold.reason.family != ReasonFamily.GATE:
             continue  # the change follows shortly
         is_gated = hold is not None and withholds_update(hold)
         if is_gated or (binding.damage and not binding.target.create):
@@ -64,22 +75,24 @@ def withholds_update(hold: Hold) -> bool:
     """Return whether a hold keeps a change from a service until somebody takes the hold's step."""
     if not hold.service:
         return False
-    if hold.reason.family in (Family.GATE, Family.WITHDRAWN):
+    if hold.reason.family in (ReasonFamily.GATE, ReasonFamily.WITHDRAWN):
         return True
-    return hold.reason in _OTHER_WITHHOLDING
+    return hold.reason in _OTHER_WITHHOLDING_REASONS
 
 
-def _failure(rollout: ServiceRollout) -> str | None:
+def _failure_message(rollout: ServiceRollout) -> str | None:
     """Describe how a service fails; None if it does not, or if its open rollout may be why."""
     observed = rollout.observed
-    is_damaged = any(binding.damage for binding in _unchanged(rollout))
-    if observed.crashing and (is_damaged or not rollout.moving):
+    is_damaged = any(binding.damage for binding in _bindings_not_being_updated(rollout))
+    if observed.crashing and (is_damaged or not rollout.is_in_progress):
         return observed.crashing
-    if not is_damaged or rollout.moving:
+    if not is_damaged or rollout.is_in_progress:
         return None
     if rollout.status.lacks_tasks:
-        return observed.progress.story
-    if rollout.service.desired_tasks and any(b.dangling for b in _unchanged(rollout)):
+        return observed.progress.text_with_error
+    if rollout.service.desired_tasks and any(
+        b.names_removed_secret for b in _bindings_not_being_updated(rollout)
+    ):
         return "it cannot start a new task"
     return None
 
@@ -105,7 +118,7 @@ def _report_unrepaired(
     )
 
 
-def steps_to_lift(hold: Hold) -> Steps:
+def steps_to_lift_hold(hold: Hold) -> Steps:
     """Return the step that lifts a failing service's hold now; empty if the usual ones do."""
     if hold.reason not in _LIFTING_STEPS:
         return ()
@@ -115,11 +128,11 @@ def steps_to_lift(hold: Hold) -> Steps:
 
 
 def _describe_damage(binding: Binding, rollout: ServiceRollout) -> str:
-    if binding.damage == Damage.MISSING_FILE:
+    if binding.damage == SpecDamage.MISSING_FILE:
         return f"its spec lacks a file of {binding.name}"
     # A binding without a change lists only versions, and a removed secret may be known as none.
-    references = binding.files.references or rollout.service.named_as_by_hand(binding.name)
-    if binding.damage == Damage.RETIRED_VERSION:
+    references = binding.files.references or rollout.service.references_named_like(binding.name)
+    if binding.damage == SpecDamage.RETIRED_VERSION:
         fate = "retired"
     else:
         fate = "removed"
@@ -129,7 +142,7 @@ def _describe_damage(binding: Binding, rollout: ServiceRollout) -> str:
     return f"its spec names the {fate} Docker secret {names or f'of {binding.name}'}"
 
 
-def _unchanged(rollout: ServiceRollout) -> list[Binding]:
+def _bindings_not_being_updated(rollout: ServiceRollout) -> list[Binding]:
     ready = {binding.name for binding in rollout.ready}
     return [binding for name, binding in rollout.bindings.items() if name not in ready]
 

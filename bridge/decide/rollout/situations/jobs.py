@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.step import (
     Setting,
     Shell,
@@ -22,14 +23,13 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import (
     RENDER_NEXT_RUN,
 )
-from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
-QUIET = 2.0
+JOB_QUIET_PERIOD = 2.0
 """Seconds without a change after which Swarm is not about to create a further task of a job."""
 
 
@@ -38,60 +38,69 @@ def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     service, context = rollout.service, rollout.context
     if not service.scales_to_zero:
         why, steps = _why_held(service)
-        steps += _one_time_steps(service, binding)
+        steps += _steps_for_this_rotation(service, binding)
         message = f"an update would run {service.name} again; {why}"
-        return binding.held(Reason.WOULD_RERUN, message, steps=steps)
+        return binding.make_hold(Reason.WOULD_RERUN, message, steps=steps)
 
     history = rollout.history
-    changed_at = context.memory.since(service.id, history.changed_at, context.now)
+    changed_at = context.memory.event_time(service.id, history.changed_at, context.now)
     message = f"{service.name} is updated and scaled to 0 once it has finished"
-    if history.has_run_out():
-        finished_at = changed_at + QUIET
+    if history.has_no_live_task():
+        finished_at = changed_at + JOB_QUIET_PERIOD
         if context.now >= finished_at:
             return None
-        return binding.held(Reason.WOULD_RERUN, message, waits=True, until=finished_at)
+        return binding.make_hold(Reason.WOULD_RERUN, message, waits=True, until=finished_at)
 
     if crashing := rollout.observed.crashing:
         # Each attempt counts as a change, so the timeout below would never run out.
         when = "its former version is the cause"
         step = Step(f"remove {service.name}, and deploy it again after the rollout", when=when)
         steps = (step, Step(f"fix {service.name}"))
-        return binding.held(Reason.WOULD_RERUN, f"{message}, but {crashing}", steps=steps)
+        return binding.make_hold(Reason.WOULD_RERUN, f"{message}, but {crashing}", steps=steps)
 
     overdue_at = changed_at + context.rollout.timeout
     if context.now < overdue_at:
-        return binding.held(Reason.WOULD_RERUN, message, waits=True, until=overdue_at)
+        return binding.make_hold(Reason.WOULD_RERUN, message, waits=True, until=overdue_at)
     message += ", which has outlasted rollout.timeout"
-    steps = (Step(f"let {service.name} finish"), _declare(service, "server", "it never does"))
-    return binding.held(Reason.WOULD_RERUN, message, steps=steps)
+    steps = (
+        Step(f"let {service.name} finish"),
+        _step_to_declare_kind(service, "server", "it never does"),
+    )
+    return binding.make_hold(Reason.WOULD_RERUN, message, steps=steps)
 
 
-def advice_for_held(service: Service) -> str:
+def advice_for_held_job(service: Service) -> str:
     """Return why a service that an update would run again is not scaled to 0, and the remedy."""
     why, steps = _why_held(service)
-    return f"{why}: {in_words(steps)}"
+    return f"{why}: {format_steps(steps)}"
 
 
 def _why_held(service: Service) -> tuple[str, Steps]:
     name = service.name
     if service.always_restarts:
-        return "Swarm restarts it, so it never finishes", (_declare(service, "worker"),)
+        return "Swarm restarts it, so it never finishes", (
+            _step_to_declare_kind(service, "worker"),
+        )
     if not service.is_job:
-        return "its tasks have exited with 0", either_kind(service)
-    if not service.has_count:
+        return "its tasks have exited with 0", steps_to_declare_job_or_server(service)
+    if not service.is_scalable:
         step = Step(f"remove {name} after its run", Shell(("docker", "service", "rm", name)))
         return "`rollout.on_finished_job` cannot scale a global job to 0", (step,)
     if service.may_be_a_server:
-        return "it has a health check or a port, as a server does", either_kind(service)
+        return "it has a health check or a port, as a server does", steps_to_declare_job_or_server(
+            service
+        )
     scale_to_zero = Step(
         f"let the bridge scale {name} to 0, in its own entry or a new one below `rollout.services`",
         Setting("on_finished_job", "scale_to_zero"),
     )
-    if service.starts_from_zero:
+    if service.is_scaled_up_for_each_run:
         return "`on_finished_job` is `hold` for it", (scale_to_zero,)
 
-    cause = "somebody starts it with `--force`" if service.forced else "no deploy starts it"
-    start = _scale(service, service.count)
+    cause = (
+        "somebody starts it with `--force`" if service.was_ever_forced else "no deploy starts it"
+    )
+    start = _scale_command(service, service.count)
     if not service.replicated_job:
         # Unlike `scale`, this also runs it if it has finished and still has its count.
         options = "--detach", "--force", "--replicas", str(service.count)
@@ -103,15 +112,15 @@ def _why_held(service: Service) -> tuple[str, Steps]:
     return f"{cause}, so it might never run at a count of 0", steps
 
 
-def _one_time_steps(service: Service, binding: Binding) -> Steps:
+def _steps_for_this_rotation(service: Service, binding: Binding) -> Steps:
     """Return the steps that get a held job past this one rotation."""
     if not service.is_job or service.always_restarts:
         return ()
     steps: list[Step] = []
-    if service.has_count and not (service.forced or service.serves):
+    if service.is_scalable and not (service.was_ever_forced or service.looks_like_server):
         when = "it has finished"
-        steps.append(Step("scale it to 0 for this rotation", _scale(service, 0), when=when))
-    if not service.has_count:
+        steps.append(Step("scale it to 0 for this rotation", _scale_command(service, 0), when=when))
+    if not service.is_scalable:
         listed = f"remove it from the `services` of {binding.name}"
         steps.append(Step(listed, when="it is listed and no deploy creates it again", then=True))
     if not binding.on_alias:
@@ -119,42 +128,42 @@ def _one_time_steps(service: Service, binding: Binding) -> Steps:
     return tuple(steps)
 
 
-def either_kind(service: Service) -> Steps:
+def steps_to_declare_job_or_server(service: Service) -> Steps:
     """Return the steps for a service whose tasks have exited, as a job's and a dead server's do."""
-    job = _declare(service, "job", "its work is done")
-    server = _declare(service, "server", "it should stay up")
-    return (job,) if service.declared == ServiceKind.SERVER else (job, server)
+    job = _step_to_declare_kind(service, "job", "its work is done")
+    server = _step_to_declare_kind(service, "server", "it should stay up")
+    return (job,) if service.configured_kind == ServiceKind.SERVER else (job, server)
 
 
-def _declare(service: Service, kind: str, when: str | None = None) -> Step:
+def _step_to_declare_kind(service: Service, kind: str, when: str | None = None) -> Step:
     text = f"declare {service.name} a {kind}"
-    if service.declared is None:
+    if service.configured_kind is None:
         # In a secret's `services`, the entry would also mount the file against a deploy.
         text += f" in rollout.services.{service.name}"
     return Step(text, Setting("kind", kind), when=when)
 
 
-def _scale(job: Service, count: int) -> Shell:
+def _scale_command(job: Service, count: int) -> Shell:
     return Shell(("docker", "service", "scale", f"{job.name}={count}", "--detach"))
 
 
-def left_at_zero(job: Service, swarm: SwarmView) -> str | None:
+def scaled_to_zero_message(job: Service, swarm: SwarmView) -> str | None:
     """Return the message that the bridge has scaled a job to 0; None if it has not."""
     if count_before_scaling(job, swarm) or _allows_no_task(job):
         return f"the job {job.name} was scaled to 0"
     return None
 
 
-def steps_to_run(job: Service, swarm: SwarmView) -> Steps:
+def steps_to_run_job(job: Service, swarm: SwarmView) -> Steps:
     """Return the step that runs a job which is at 0."""
     if _allows_no_task(job):
         text = f"deploy the stack of {job.name} again, or create it again: its `MaxConcurrent` is 0"
         return (Step(text),)
     count = count_before_scaling(job, swarm) or 1
-    if job.starts_from_zero:
+    if job.is_scaled_up_for_each_run:
         when = "it cannot wait for its next regular start"
-        return (Step(f"run {job.name}", _scale(job, count), when=when, optional=True),)
-    return (Step(f"run {job.name}", _scale(job, count), when="it is due"),)
+        return (Step(f"run {job.name}", _scale_command(job, count), when=when, optional=True),)
+    return (Step(f"run {job.name}", _scale_command(job, count), when="it is due"),)
 
 
 def _allows_no_task(job: Service) -> bool:
@@ -170,7 +179,7 @@ def count_before_scaling(job: Service, swarm: SwarmView) -> int:
     return record.scaled_from if record else 0
 
 
-def job_events(swarm: SwarmView) -> Iterator[tuple[str, float]]:
+def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:
     """Yield the dates by the engine's clock from which ``job_hold`` counts, for ``Memory``."""
     for service in swarm.services:
         if service.scales_to_zero:

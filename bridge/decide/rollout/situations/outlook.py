@@ -10,15 +10,15 @@ from enum import Enum, auto
 
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import Family, State
+from bridge.model.reasons import ReasonFamily, State
 
 _HELD_CHANGES = (Rank.CHANGE_HELD, Rank.CHANGE_HELD_WHILE_DOWN)
 
-_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
+_RANKS_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
 """The failures that stop no update."""
 
 
-class Outlook(Enum):
+class RolloutOutlook(Enum):
     """The prospect of one service with regard to one secret."""
 
     AT_REST = auto()
@@ -26,24 +26,30 @@ class Outlook(Enum):
     STUCK = auto()  # it fails, or somebody must lift a hold
 
 
-def outlook_of(rollout: ServiceRollout, secret: str) -> Outlook:
+def outlook_of(rollout: ServiceRollout, secret: str) -> RolloutOutlook:
     """Return a service's prospect, by what the steps have found so far."""
-    findings = [each for each in rollout.findings[secret] if each.rank not in _WITHOUT_VERDICT]
+    findings = [
+        each for each in rollout.findings[secret] if each.rank not in _RANKS_WITHOUT_VERDICT
+    ]
     kinds = {finding.rank for finding in findings}
     states = {finding.state for finding in findings}
     if Rank.UPDATE_SENT in kinds:
-        return Outlook.ADVANCING
+        return RolloutOutlook.ADVANCING
     if State.DEGRADED in states and Rank.CHANGE_HELD not in kinds:
-        return Outlook.STUCK  # unless it is up again, and only its next change is held
+        return RolloutOutlook.STUCK  # unless it is up again, and only its next change is held
     for finding in findings:
         if finding.rank in _HELD_CHANGES:
             # A change that only waits for its turn also ends a blocked rollout.
-            return Outlook.ADVANCING if finding.state == State.ROLLING else Outlook.STUCK
+            return (
+                RolloutOutlook.ADVANCING if finding.state == State.ROLLING else RolloutOutlook.STUCK
+            )
     if State.HELD in states:
-        return Outlook.STUCK
-    return Outlook.ADVANCING if State.ROLLING in states else Outlook.AT_REST
+        return RolloutOutlook.STUCK
+    return RolloutOutlook.ADVANCING if State.ROLLING in states else RolloutOutlook.AT_REST
 
 
 def is_blocked(rollout: ServiceRollout, secret: str) -> bool:
     """Return whether a service's new tasks cannot start, whatever their version."""
-    return any(finding.reason.family == Family.BLOCKED for finding in rollout.findings[secret])
+    return any(
+        finding.reason.family == ReasonFamily.BLOCKED for finding in rollout.findings[secret]
+    )

@@ -11,66 +11,74 @@ from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.availability import labels_of_service, late_at
+from bridge.decide.rollout.situations.availability import (
+    start_overdue_at,
+    versions_with_service_label,
+)
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
-from bridge.model.stored.outages import WasUp
+from bridge.model.stored.outages import UpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.task_history import FAILURES
-from bridge.model.text.times import moment, timestamp
+from bridge.model.swarm.task_history import FAILURE_OUTCOMES
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import WAS_UP
 
 
-def was_up_at(version: SecretVersion, service_id: str) -> float | None:
+def last_up_before_update(version: SecretVersion, service_id: str) -> float | None:
     """Return when a service was last up before its update to a version; None without the label."""
     labels = version.read_from.labels if version.read_from else {}
     text = labels.get(WAS_UP + service_id)
-    return WasUp.read(text).at if text else None
+    return UpBeforeUpdate.read(text).at if text else None
 
 
-def was_up_mark(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
+def was_up_label(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
     """Return the label that precedes an update; none if the service's outage began otherwise."""
     service = rollout.service
-    if service.exits or not service.desired_tasks:
+    if service.runs_to_completion or not service.desired_tasks:
         return {}
     if _is_up(rollout) and not rollout.observed.crashing:
         running = (task for task in rollout.observed.tasks if task.running and task.created)
         start = max((max(0.0, task.seen - task.created) for task in running), default=None)
-        return {WAS_UP + service.id: WasUp(rollout.context.now, start).write()}
-    for version in binding.target.own:  # the labelled one may be pruned before the outage ends
+        return {WAS_UP + service.id: UpBeforeUpdate(rollout.context.now, start).write()}
+    # the labelled one may be pruned before the outage ends
+    for version in binding.target.all_versions:
         if version.read_from and (text := version.read_from.labels.get(WAS_UP + service.id)):
             return {WAS_UP + service.id: text}
     return {}
 
 
-def follow_outage(rollout: ServiceRollout, down_since: float | None) -> None:
+def track_outage_after_update(rollout: ServiceRollout, down_since: float | None) -> None:
     """Add to the status whether a labelled service is down; drop the labels once it stays up."""
-    labels = labels_of_service(rollout, WAS_UP)
+    labels = versions_with_service_label(rollout, WAS_UP)
     if not labels or rollout.service.torn:
         return
     labelled = [version for version, _ in labels]
-    since = min(rollout.context.now, *(WasUp.read(text).at for _, text in labels))
+    since = min(rollout.context.now, *(UpBeforeUpdate.read(text).at for _, text in labels))
 
     if not _is_up(rollout):
-        rollout.wake_once_steady(rollout.observed.tasks)
-        if _is_down_after(rollout, since, down_since) or _has_gone_wrong(rollout, labelled, since):
+        rollout.wake_when_tasks_are_steady(rollout.observed.tasks)
+        if _is_down_since_update(rollout, since, down_since) or _is_gap_caused_by_failure(
+            rollout, labelled, since
+        ):
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
             rollout.status = replace(rollout.status, down_after=secrets)
-            _label_present_generations(rollout, labelled, since)
-    elif not (rollout.ready or rollout.moving or rollout.observed.crashing):
+            _copy_label_to_current_versions(rollout, labelled, since)
+    elif not (rollout.ready or rollout.is_in_progress or rollout.observed.crashing):
         _drop_labels_once_up(rollout, labelled, since)
 
 
-def _is_down_after(rollout: ServiceRollout, updated_at: float, down_since: float | None) -> bool:
+def _is_down_since_update(
+    rollout: ServiceRollout, updated_at: float, down_since: float | None
+) -> bool:
     if down_since is None:
         return False
     # A service that had only just come back still counts as down, but its start gets its time.
-    return down_since >= updated_at or rollout.context.now >= late_at(rollout, updated_at)
+    return down_since >= updated_at or rollout.context.now >= start_overdue_at(rollout, updated_at)
 
 
-def _label_present_generations(
+def _copy_label_to_current_versions(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
     """Copy the label after Swarm's own rollback: the failed generation is soon pruned."""
@@ -81,7 +89,9 @@ def _label_present_generations(
         if version.leased and version.secret in secrets and version not in labelled:
             why = f"{rollout.service.name} is still down after its update"
             put = {WAS_UP + rollout.service.id: timestamp(since)}
-            rollout.notes.append(Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put))
+            rollout.notes.append(
+                Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+            )
 
 
 def _drop_labels_once_up(
@@ -92,13 +102,15 @@ def _drop_labels_once_up(
     has_failed |= service.update in ROLLED_BACK  # a lost credential leaves the version unblamed
     if has_failed:  # the tasks from before may only live on their connections
         tasks = tuple(task for task in tasks if task.created >= since)
-    if not rollout.has_stayed_up_in(tasks, min(1, service.desired_tasks)):
-        rollout.wake_once_steady(tasks)
+    if not rollout.have_tasks_stayed_up(tasks, min(1, service.desired_tasks)):
+        rollout.wake_when_tasks_are_steady(tasks)
         return
     why = f"{service.name} has stayed up since its update"
     drop = frozenset({WAS_UP + service.id})
     for version in labelled:
-        rollout.notes.append(Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop))
+        rollout.notes.append(
+            Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+        )
 
 
 def _is_up(rollout: ServiceRollout) -> bool:
@@ -109,7 +121,7 @@ def _is_up(rollout: ServiceRollout) -> bool:
         for task in slot.tasks:
             if not task.running or task.lost:
                 continue
-            failures = slot.ended(FAILURES, having=task.secret_ids)
+            failures = slot.tasks_with_outcome(FAILURE_OUTCOMES, having=task.secret_ids)
             is_restart = any(failed.created < task.created for failed in failures)
             if task.seen <= since or not is_restart:
                 up += 1
@@ -117,17 +129,19 @@ def _is_up(rollout: ServiceRollout) -> bool:
     return up >= rollout.service.desired_tasks
 
 
-def _has_gone_wrong(rollout: ServiceRollout, labelled: list[SecretVersion], since: float) -> bool:
+def _is_gap_caused_by_failure(
+    rollout: ServiceRollout, labelled: list[SecretVersion], since: float
+) -> bool:
     """Return whether tasks are missing for another cause than a ``stop-first`` update."""
-    if not rollout.moving or rollout.status.phase == Phase.FAILED:
+    if not rollout.is_in_progress or rollout.status.phase == Phase.FAILED:
         return True
-    if any(rollout.history.ended(FAILURES, after=since)):
+    if any(rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=since)):
         return True
     if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
         return True
     # Swarm may keep no ended task, and one that never becomes healthy may not end at all.
     for version in labelled:
-        stopped_at = version.stopped_at(rollout.service.id)
-        if stopped_at and moment(stopped_at) > since:
+        stopped_at = version.failed_or_blocked_at(rollout.service.id)
+        if stopped_at and parse_seconds(stopped_at) > since:
             return True
     return False

@@ -8,31 +8,36 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.placement import skipped_nodes
-from bridge.model.swarm.service import Kind
+from bridge.model.swarm.service import ServiceMode
 
 
 def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while no node takes a new task: with stop-first it would cost a running one."""
-    no_node = rollout.context.swarm.no_node_for(rollout.service)
+    no_node = rollout.context.swarm.why_unschedulable(rollout.service)
     if no_node is None:
         return None
     if no_node.is_outdated:
         return None  # no task is lost, and only a new one shows whether there is room by now
-    if no_node.partly and not _is_routine(binding):
+    if no_node.partly and not _is_routine_change(binding):
         return None  # the tasks on the other nodes need it
-    if binding.is_rollback and not runs_on_current(rollout, binding):
+    if binding.is_rollback and not has_task_on_current_version(rollout, binding):
         return None  # it takes back an update of which no task runs
-    if no_node.unplaced and (_mends_spec(binding) or _frees_alias(binding)):
+    if no_node.unplaced and (_repairs_spec(binding) or _unblocks_alias_switch(binding)):
         return None  # there is no task to lose
     message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
-    return binding.held(Reason.CANNOT_BE_SCHEDULED, message)
+    return binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message)
 
 
-def _is_routine(binding: Binding) -> bool:
-    return not (binding.is_rollback or binding.is_expiring or binding.damage or binding.has_ended)
+def _is_routine_change(binding: Binding) -> bool:
+    return not (
+        binding.is_rollback
+        or binding.is_expiring
+        or binding.damage
+        or binding.has_invalid_credential
+    )
 
 
-def runs_on_current(rollout: ServiceRollout, binding: Binding) -> bool:
+def has_task_on_current_version(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether a task runs on the version in the service's spec."""
     version = binding.current
     if version is None:
@@ -40,41 +45,43 @@ def runs_on_current(rollout: ServiceRollout, binding: Binding) -> bool:
     return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
-def _mends_spec(binding: Binding) -> bool:
+def _repairs_spec(binding: Binding) -> bool:
     # Each further credential would expire unused too, and leave one more waiting task behind.
-    return binding.lost or (binding.damage is not None and not binding.has_ended)
+    return binding.has_lost_file or (
+        binding.damage is not None and not binding.has_invalid_credential
+    )
 
 
-def _frees_alias(binding: Binding) -> bool:
+def _unblocks_alias_switch(binding: Binding) -> bool:
     """Return whether other services await the switch of an alias, which no spec may name then."""
     wanted = binding.wanted
-    has_run = wanted is not None and (wanted.may_be_followed or wanted.baked_anywhere)
+    has_run = wanted is not None and (wanted.is_rollout_complete or wanted.baked_anywhere)
     return binding.on_alias and has_run
 
 
-def cannot_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def has_no_node_to_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service has no task that tries a version, and no node will take one."""
     service = rollout.service
-    if rollout.context.swarm.no_node_for(service) is None:
+    if rollout.context.swarm.why_unschedulable(service) is None:
         return False
     if version.is_rolling_to(service.id) and not version.is_blocked_for(service.id):
         return False  # its new task may only be waiting for the old one's port or memory
     for task in rollout.observed.tasks:
-        has_started = task.prepared or task.ended_by_itself
+        has_started = task.prepared or task.exited_by_itself
         if has_started and version.id in task.secret_ids:
             return False  # that task gives the verdict
     return True
 
 
-def has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service cannot try a version, and has not baked on it earlier either."""
-    return not version.has_baked(rollout.service.id) and cannot_try(rollout, version)
+    return not version.has_baked(rollout.service.id) and has_no_node_to_try(rollout, version)
 
 
-def report_unplaced(rollout: ServiceRollout) -> None:
+def report_unplaced_tasks(rollout: ServiceRollout) -> None:
     """Report the tasks that Swarm does not place, or does not replace."""
     _report_without_task(rollout)
-    if rollout.service.kind == Kind.GLOBAL:
+    if rollout.service.kind == ServiceMode.GLOBAL:
         _hold_for_paused_nodes(rollout)
 
 
@@ -87,9 +94,9 @@ def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
             continue
         if not skipped_nodes(service, rollout.observed.tasks, frozenset({version.id})):
             continue
-        if no_node := rollout.context.swarm.no_node_for(service):
+        if no_node := rollout.context.swarm.why_unschedulable(service):
             message = f"{version.docker_name} cannot reach all its tasks ({no_node.why})"
-            rollout.hold(binding.held(Reason.CANNOT_BE_SCHEDULED, message))
+            rollout.hold_rollout(binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message))
 
 
 def _report_without_task(rollout: ServiceRollout) -> None:
@@ -97,9 +104,9 @@ def _report_without_task(rollout: ServiceRollout) -> None:
     service = rollout.service
     if not rollout.status.lacks_tasks or rollout.status.changes:
         return
-    if service.exits or rollout.observed.crashing:
+    if service.runs_to_completion or rollout.observed.crashing:
         return
-    no_node = rollout.context.swarm.no_node_for(service)
+    no_node = rollout.context.swarm.why_unschedulable(service)
     if no_node is None or not no_node.unplaced:
         return
     message = f"it has no task, since Swarm cannot place one ({no_node.why})"

@@ -9,7 +9,14 @@ from typing import cast
 import pytest
 from click import UsageError
 
-from bridge.cli.init.grant import SECRET_ID, DockerSecrets, Files, Grant, Place, token_of
+from bridge.cli.init.grant import (
+    SECRET_ID,
+    CredentialStore,
+    FileCredentialStore,
+    PendingVaultSetup,
+    SwarmCredentialStore,
+    token_of,
+)
 from bridge.errors import AnswerLost, SwarmUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.report.policy.hcl import VaultWrite
@@ -27,19 +34,19 @@ def test_write_renders_as_a_vault_command() -> None:
 
 def test_differing_names_the_fields_that_vault_has_otherwise() -> None:
     same = {"token_policies": ["a", "b"], "token_ttl": 1200, "orphan": True, "more": 1}
-    assert WRITE.differing(same) == ()
-    assert WRITE.differing({**same, "token_ttl": 1201}) == ("token_ttl",)
-    assert WRITE.differing({**same, "orphan": False}) == ("orphan",)
-    assert WRITE.differing({**same, "token_policies": ["b"]}) == ("token_policies",)
-    assert WRITE.differing({}) == ("token_policies", "token_ttl", "orphan")
+    assert WRITE.differing_fields(same) == ()
+    assert WRITE.differing_fields({**same, "token_ttl": 1201}) == ("token_ttl",)
+    assert WRITE.differing_fields({**same, "orphan": False}) == ("orphan",)
+    assert WRITE.differing_fields({**same, "token_policies": ["b"]}) == ("token_policies",)
+    assert WRITE.differing_fields({}) == ("token_policies", "token_ttl", "orphan")
 
 
 def test_policy_differs_by_its_rules_and_not_by_its_comments() -> None:
     rule = 'path "secret/data/a#b" { capabilities = ["read"] }'
     write = VaultWrite.of("sys/policies/acl/p", policy=f"# New header.\n{rule}  # new words\n")
-    assert write.differing({"policy": f'# Old "header.\n{rule}    # old words\n'}) == ()
+    assert write.differing_fields({"policy": f'# Old "header.\n{rule}    # old words\n'}) == ()
     for other in (rule.replace("#b", "#c"), rule.replace("read", "list"), f"# {rule}", rule * 2):
-        assert write.differing({"policy": other}) == ("policy",)
+        assert write.differing_fields({"policy": other}) == ("policy",)
 
 
 class _Admin(Admin):
@@ -49,17 +56,17 @@ class _Admin(Admin):
     def new_secret_id(self, role: str) -> SecretId:
         return SecretId(Concealed(b"canary"), f"accessor of {role}")
 
-    def end_secret_id(self, role: str, made: SecretId) -> None:
+    def destroy_secret_id(self, role: str, made: SecretId) -> None:
         self.ended.append(made.accessor)
 
 
-class _FailingFiles(Files):
+class _FailingFiles(FileCredentialStore):
     def put(self, part: str, data: bytes) -> None:
         raise SwarmUnreachable("away")
 
 
-def _grant(admin: Admin, store: Place) -> Grant:
-    return Grant(
+def _grant(admin: Admin, store: CredentialStore) -> PendingVaultSetup:
+    return PendingVaultSetup(
         admin=admin,
         place=store,
         new=(),
@@ -88,7 +95,7 @@ def test_lost_answer_destroys_the_secret_id_only_if_it_was_not_stored(created: b
             raise AnswerLost("no answer")
 
     swarm.trouble = cut
-    store = DockerSecrets(cast("Swarm", swarm), {SECRET_ID: "vault_secret_id"})
+    store = SwarmCredentialStore(cast("Swarm", swarm), {SECRET_ID: "vault_secret_id"})
     with nullcontext() if created else pytest.raises(AnswerLost):
         _grant(admin, store).carry_out(print)
     assert len(swarm.secrets()) == created

@@ -15,7 +15,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.content.payload import Concealed
-from bridge.model.stored.requests import Adopted
+from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
@@ -64,7 +64,7 @@ class Stack(Bench):
         return self.look().secret_by_lower_name[name].id
 
     def version(self, name):
-        return self.look().mirror_by_id[self.id_of(name)]
+        return self.look().version_by_id[self.id_of(name)]
 
     def references(self):
         file = {"UID": "0", "GID": "0", "Mode": 0o444}
@@ -92,9 +92,9 @@ class Stack(Bench):
         getattr(Operator(self.swarm, self.desired, clock=self.clock), command)("db", *arguments, "")
 
     def adopt(self, version):
-        created = self.look_at_all().vault.at(KvPath("", "kv", "db")).versions[1].created
+        created = self.look_at_all().vault.result_for(KvPath("", "kv", "db")).versions[1].created
         adopted = [
-            Adopted(self.id_of(name), version, created * version) for _, name in self.aliases
+            AdoptionMatch(self.id_of(name), version, created * version) for _, name in self.aliases
         ]
         Operator(self.swarm, self.desired, clock=self.clock).adopt({"db": adopted}, "")
         self.cycles_come_to_rest()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
 from tests.unit.decide.aliases.stack import Stack
 
@@ -23,7 +23,7 @@ def _with_slow_updates():
 def _may_revoke(stack):
     status = Status(stack.desired, stack.former, stack.plan)
     (document,) = (each for name, each in status.documents.items() if name.endswith("/db"))
-    return status.is_done(Goal("kv/db", document.seen, document.seen, until_unused=True))
+    return status.is_done(WaitGoal("kv/db", document.seen, document.seen, until_unused=True))
 
 
 def _adopted_tasks(stack, secret_id):
@@ -49,7 +49,7 @@ def test_the_switch_does_not_wait_for_its_tasks_but_unused_does():
     assert _adopted_tasks(stack, adopted)
     while _adopted_tasks(stack, adopted):
         assert not _may_revoke(stack)
-        assert not any(version.unused for version in stack.look().mirrors)
+        assert not any(version.unused for version in stack.look().versions)
         stack.seconds_pass(1)
     stack.cycles_come_to_rest()
     assert _may_revoke(stack)

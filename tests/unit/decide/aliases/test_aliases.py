@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
-from bridge.model.advice.words import in_words
+from bridge.decide.status.advice import advice_steps_for
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import (
     Content,
     FileFields,
@@ -21,16 +21,16 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.swarm.service import Kind, UpdateState
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions.labels import ALIASED
-from bridge.report.vault_status.verdict import Goal
+from bridge.report.vault_status.verdict import WaitGoal
 from bridge.servers.label_writes import write_labels
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.status import Status
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
     actions_of,
     desired_of,
     generation_secret,
@@ -152,7 +152,7 @@ def test_a_task_on_a_node_that_is_down_keeps_the_version_of_a_removed_alias_in_u
 def test_after_a_crash_in_the_switch_the_name_is_back_in_the_next_cycle(files, writes):
     stack = Stack(*files)
     stack.write("p2", "u2")
-    while not any(version.good for version in stack.look().mirrors_of("default", "db")[:-1]):
+    while not any(version.good for version in stack.look().versions_of("default", "db")[:-1]):
         stack.tick()
         stack.cycle()
     stack.cycle_with_trouble(writes, True, Crash())
@@ -175,7 +175,7 @@ def test_a_secret_that_is_not_ours_is_never_replaced():
     stack.rotate("p2")
     assert (stack.alias, stack.specs) == ("p1", {"db_v2"})
     assert (stack.condition.state, stack.condition.reason) == (State.SYNCED, Reason.ALIAS_UNMANAGED)
-    assert "`vault-bridge adopt db`" in in_words(next_steps(stack.condition), "db")
+    assert "`vault-bridge adopt db`" in format_steps(advice_steps_for(stack.condition), "db")
 
 
 @pytest.mark.parametrize("files", [(), ("user", "password")])
@@ -214,7 +214,7 @@ def test_a_deploy_erases_no_failure_after_the_bake(seconds, monkeypatch):
     stack = Stack(bake=5.0, max_in_flight=1)
     stack.write("p2")
     stack.seconds_pass(3)
-    while not stack.version("db_v2").rolled(stack.ids["a"]):
+    while not stack.version("db_v2").finished_rollout_to(stack.ids["a"]):
         stack.seconds_pass(1)
     baked, bad = stack.clock(), stack.version("db_v2").id
 
@@ -305,8 +305,8 @@ def test_nothing_is_unused_while_a_deploy_may_bring_a_hand_made_value(adopted):
     status = Status(stack.desired, stack.former, stack.plan)
     (document,) = (each for name, each in status.documents.items() if name.endswith("/db"))
     assert stack.alias == "p1 p1"
-    assert not any(version.unused for version in stack.look().mirrors)
-    assert not status.is_done(Goal("kv/db", document.seen, document.seen, until_unused=True))
+    assert not any(version.unused for version in stack.look().versions)
+    assert not status.is_done(WaitGoal("kv/db", document.seen, document.seen, until_unused=True))
     assert document.rollout == "held"
 
 
@@ -330,7 +330,7 @@ def test_an_alias_with_the_name_of_another_secrets_version_asks_for_another_name
     stack.cycles_come_to_rest()
     (condition,) = (each for each in stack.plan.conditions if each.name == "mq")
     assert condition.reason == Reason.ALIAS_UNMANAGED
-    assert "give `alias` another name" in in_words(next_steps(condition))
+    assert "give `alias` another name" in format_steps(advice_steps_for(condition))
 
 
 @pytest.mark.parametrize("change", ["format", "files"])
@@ -406,7 +406,11 @@ def test_no_further_generation_is_issued_while_one_with_its_value_is_on_trial():
 
 def test_an_alias_without_its_value_gets_no_generation_outside_the_retry_budget():
     api = service_of("api", "db_v2")
-    suspect = {aside_label(api.id): Quarantine(By.SUSPECT, BORN, "why").write()}
+    suspect = {
+        quarantine_label_name(api.id): Quarantine(
+            QuarantineCause.SUSPECT, PATH_CREATED, "why"
+        ).write()
+    }
     tried = generation_secret(3, good=False, labels=suspect)
     plan = issued(generation_secret(1), generation_secret(2), tried, alias_of="db_v1", on="db_v2")
     assert not actions_of(plan, MintGeneration)
@@ -421,7 +425,9 @@ def test_a_missing_alias_gets_a_new_generation_unproven():
 
 
 def test_an_alias_that_cannot_follow_a_rollback_gets_a_new_generation():
-    rolled_back = {aside_label(): Quarantine(By.OPERATOR, BORN, "why").write()}
+    rolled_back = {
+        quarantine_label_name(): Quarantine(QuarantineCause.OPERATOR, PATH_CREATED, "why").write()
+    }
     plan = issued(
         generation_secret(1), generation_secret(2, labels=rolled_back), alias_of="db_v2", on="db_v1"
     )
@@ -443,7 +449,7 @@ def test_a_switch_resumes_no_paused_update_of_a_service_that_may_be_a_job(update
 
 
 def test_no_generation_is_issued_for_a_switch_that_a_job_holds():
-    job = replace(service_of("migrate", "db"), kind=Kind.JOB)
+    job = replace(service_of("migrate", "db"), kind=ServiceMode.JOB)
     generations = generation_secret(1), generation_secret(2)
     plan = issued(*generations, alias_of="db_v1", on="db_v2", others=[job])
     assert not actions_of(plan, MintGeneration)

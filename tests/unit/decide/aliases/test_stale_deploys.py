@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.errors import Exit
 from bridge.model.advice.step import Step
 from bridge.model.configuration.desired import FileFields
@@ -21,24 +21,31 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
-from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.swarm.by_version import by_version
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ALLOWED, DELETION, DEPLOY, ENDED, GOOD, ROLL, UNUSED
+from bridge.model.versions.labels import (
+    ALLOWED,
+    DELETION,
+    DEPLOY,
+    EXPIRED_OR_REVOKED,
+    GOOD,
+    ROLL,
+    UNUSED,
+)
 from bridge.report.next_step import next_step
-from bridge.report.notifications.problems import facts_of
-from bridge.report.notifications.routing import KNOWS_NOTHING, messages_of
+from bridge.report.notifications.problems import cycle_facts
+from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
 from bridge.report.status.exits import exit_code
-from bridge.report.vault_status.advice import VaultReader
+from bridge.report.vault_status.advice import VaultUserAdviser
 from bridge.report.vault_status.documents import SECRETS
-from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.projection import build_status_documents
 from tests.support.builders import (
     NOW,
     actions_of,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
@@ -47,6 +54,7 @@ from tests.support.builders import (
     service_of,
     shown,
     task_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -106,7 +114,7 @@ class Shop:
         notes = [note for note in actions_of(self.plan, Annotate) if LABEL in note.put]
         for note in notes:
             self.labels |= note.put
-        return [note.transition for note in notes]
+        return [note.log_event for note in notes]
 
     @property
     def standing(self):
@@ -120,7 +128,7 @@ HELD = (State.HELD, Reason.RELEASE_ROLLED_BACK, Exit.HELD)
 
 
 @pytest.mark.parametrize(
-    "former", [RETIRED_V1, secret_of(1, labels={DELETION: "destroyed"}), foreign("db")]
+    "former", [RETIRED_V1, secret_of(1, labels={DELETION: "destroyed"}), unmanaged_secret("db")]
 )
 def test_each_deploy_is_recorded_once_and_warns_for_a_day(former):
     shop = Shop(former)
@@ -177,7 +185,10 @@ def test_tasks_reveal_a_deploy_that_the_bridge_missed(state, event, standing):
     shop.update("db_v2", state, NOW - 100)
     shop.add_failed_task(NOW - 99)
     assert (shop.cycle(), shop.standing, shop.cycle()) == ([event], standing, [])
-    assert exit_code(foresee(shop.desired, shop.world, shop.plan, Memory(), NOW)) == standing[2]
+    assert (
+        exit_code(forecast_changes(shop.desired, shop.world, shop.plan, Memory(), NOW))
+        == standing[2]
+    )
 
 
 def test_a_release_stays_lost_while_the_same_file_is_tried_again():
@@ -214,7 +225,9 @@ def test_a_version_that_is_not_retired_or_that_the_bridge_gave_is_no_stale_deplo
     assert shop.cycle() == []
 
 
-@pytest.mark.parametrize("former", [secret_of(1, labels={DELETION: "destroyed"}), foreign("db")])
+@pytest.mark.parametrize(
+    "former", [secret_of(1, labels={DELETION: "destroyed"}), unmanaged_secret("db")]
+)
 def test_nothing_is_replaced_until_a_newer_version_is_good(former):
     shop = Shop(former)
     del shop.labels[GOOD]
@@ -229,16 +242,18 @@ def test_operators_actions_are_no_stale_deploys():
     shop.update("db_v1", UpdateState.UPDATING, NOW - 2, stack="")
     assert shop.cycle() == []
     shop.deploy()
-    shop.swarm = {"wishes": {"db": OperatorRequest(do=Do.ROLLBACK, at=timestamp(NOW), to=1)}}
+    shop.swarm = {
+        "wishes": {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(NOW), to=1)}
+    }
     assert shop.cycle() == []
 
 
 def test_a_deploy_of_an_ended_credential_is_reported():
-    ended = generation_secret(1, age=9000, labels={ENDED: timestamp(NOW - 30)})
+    ended = generation_secret(1, age=9000, labels={EXPIRED_OR_REVOKED: timestamp(NOW - 30)})
     service = service_of("api", "db_v1", stack="shop", update=UpdateState.UPDATING)
     world = leased_world([ended, generation_secret(2)], [service])
     plan = plan_of(desired_of(secrets=[leased("api")]), world)
-    assert STALE in [note.transition for note in actions_of(plan, Annotate)]
+    assert STALE in [note.log_event for note in actions_of(plan, Annotate)]
 
 
 def test_an_alias_ends_the_warning_but_hides_no_later_deploy():
@@ -266,7 +281,9 @@ def test_vault_has_the_remedy_and_still_says_that_the_former_value_is_unused():
     shop.add_failed_task(NOW - 99)
     for _ in range(2):
         shop.cycle()
-        status = project(shop.desired, shop.world, shop.plan).documents[f"{SECRETS}db"]
+        status = build_status_documents(shop.desired, shop.world, shop.plan).documents[
+            f"{SECRETS}db"
+        ]
         assert (status.rollout, status.former) == ("idle", "unused")
         assert "alias: true" in status.to_do
         shop.update("db_v2", UpdateState.COMPLETED, NOW - 50)
@@ -277,14 +294,14 @@ def test_vault_has_the_remedy_and_still_says_that_the_former_value_is_unused():
     [(Shop.repair, [Topic.STALE_DEPLOY]), (Shop.roll_back, [Topic.STALE_DEPLOY, Topic.FAILED])],
 )
 def test_a_tool_that_deploys_every_two_minutes_causes_no_storm(ending, topics):
-    shop, state, sent = Shop(), KNOWS_NOTHING, []
+    shop, state, sent = Shop(), INITIAL_RECEIVER_STATE, []
     receiver = Receiver(url_file="url", min_interval=0.0)
     for step in (lambda _: None, *(Shop.deploy, ending) * 10):
         shop.now += 60
         step(shop)
         shop.cycle()
         report = CycleReport(at=shop.now, took=0.1, world=shop.world, plan=shop.plan)
-        messages, state = messages_of(receiver, state, facts_of(report, "default"))
+        messages, state = messages_of(receiver, state, cycle_facts(report, "default"))
         sent += messages
     assert [message.event for message in sent] == topics
     assert all("alias: true" in message.body for message in sent)
@@ -314,7 +331,7 @@ def test_a_deploy_that_names_the_alias_ends_the_warning_for_good():
     shop.former = alias
     shop.update("db", UpdateState.COMPLETED, shop.now - 20)
     shop.cycle()
-    world = replace(shop.world, swarm=by_version(shop.world.swarm))
+    world = replace(shop.world, swarm=with_version_ids(shop.world.swarm))
     shop.plan = plan_of(shop.desired, world, now=shop.now)
     assert shop.standing == WELL
     assert any(LABEL in note.drop for note in actions_of(shop.plan, Annotate))
@@ -326,13 +343,13 @@ def test_a_job_does_not_hide_the_remedy_for_a_stale_deploy_in_vault():
     shop.cycle()
     shop.repair()
     shop.cycle()
-    reader = VaultReader(shop.plan.conditions[0], shop.desired.secrets[0], None, None)
+    reader = VaultUserAdviser(shop.plan.conditions[0], shop.desired.secrets[0], None, None)
     advice = reader.advice(set(), [(Step("run the job"),)]).to_do
     assert advice.index("run the job") < advice.index("name the alias")
 
 
 def test_a_deploy_that_lacks_the_secret_is_reported_with_the_missing_lines():
-    shop = Shop(foreign("other"))
+    shop = Shop(unmanaged_secret("other"))
     fields = FileFields(target="pw", uid="70", mode=0o400)
     shop.desired = desired_of(secrets=[wanted("db", "api", file=fields)])
     shop.deploy()
@@ -349,7 +366,7 @@ def test_a_deploy_that_lacks_the_secret_is_reported_with_the_missing_lines():
 
 
 def test_a_service_that_never_had_the_secret_has_lost_nothing():
-    shop = Shop(foreign("other"))
+    shop = Shop(unmanaged_secret("other"))
     shop.labels = {}
     shop.deploy()
     assert shop.cycle() == []
@@ -357,7 +374,7 @@ def test_a_service_that_never_had_the_secret_has_lost_nothing():
 
 def put_back(*, stack="shop", own_alias=False):
     """Return a shop whose file an update took away, after the bridge's repair."""
-    shop = Shop(foreign("other"))
+    shop = Shop(unmanaged_secret("other"))
     if own_alias:
         shop.desired = desired_of(secrets=[replace(wanted("db", "api"), aliases=(("", "db_v2"),))])
         shop.labels |= alias_labels("default", "db", "", "id-db_v2")
@@ -373,8 +390,8 @@ def put_back(*, stack="shop", own_alias=False):
     ("write", "standing"),
     [
         ({}, WELL),
-        ({"scaled": True}, WARNED),
-        ({"forced_last": True}, WARNED),
+        ({"last_write_scaled": True}, WARNED),
+        ({"last_write_forced": True}, WARNED),
         ({"woken": "1"}, WARNED),
     ],
 )
@@ -415,7 +432,7 @@ def test_the_steps_to_take_a_secret_away_end_one_by_one():
 
 
 def test_tasks_reveal_the_loss_of_a_version_that_was_never_rolled_out():
-    shop = Shop(foreign("other"))
+    shop = Shop(unmanaged_secret("other"))
     shop.labels = {GOOD: timestamp(ROTATED)}
     former_tasks = shop.tasks
     shop.deploy()

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.commands.selection import Selection
+from bridge.decide.commands.selection import SecretSelection
 from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.cycle.actions import NoteState
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
@@ -50,7 +50,7 @@ def retiring(next_at):
 
 
 def updating(**status):
-    version = world_of({}, [secret_of(2)]).swarm.mirrors[0]
+    version = world_of({}, [secret_of(2)]).swarm.versions[0]
     changes = (SecretChange(version, record=None),)
     rollout = RolloutStatus(phase=Phase.ROLLING_BACK, changes=changes, **status)
     return plan(rollouts={"api": rollout}, **MOVING)
@@ -76,11 +76,11 @@ BAKING = ServiceCondition(name="api", version=2, state=State.ROLLING, reason=Rea
     ids=["idle", "action", "hold", "retry", "bake", "rollback", "stuck", "revocation", "grace"],
 )
 def test_work_on_a_secret_delays_its_own_sync_and_a_leader(work, own_waits, leader_waits):
-    own, other = Selection(DESIRED, ["db"]), Selection(DESIRED, ["other"])
+    own, other = SecretSelection(DESIRED, ["db"]), SecretSelection(DESIRED, ["other"])
     assert own.is_finished(work, NOW, leads=False) != own_waits
     assert other.is_finished(work, NOW, leads=False)
     assert other.is_finished(work, NOW, leads=True) != leader_waits
-    assert Selection(DESIRED).is_finished(work, NOW, leads=True) == work.finished
+    assert SecretSelection(DESIRED).is_finished(work, NOW, leads=True) == work.finished
 
 
 @pytest.mark.parametrize(
@@ -96,12 +96,12 @@ def test_work_on_a_secret_delays_its_own_sync_and_a_leader(work, own_waits, lead
     ],
 )
 def test_the_holds_that_count(name, held, code):
-    assert exit_code(Selection(DESIRED, [name]).part_of(plan(holds=(held,)), NOW)) == code
+    assert exit_code(SecretSelection(DESIRED, [name]).filter_plan(plan(holds=(held,)), NOW)) == code
 
 
 def test_a_name_is_not_unknown_while_its_tree_cannot_be_listed():
-    selection, world = Selection(DESIRED, ["db", "t_a"]), world_of({})
-    assert not selection.has_only_entries
-    assert selection.unknown(plan(), world) == ["t_a"]
+    selection, world = SecretSelection(DESIRED, ["db", "t_a"]), world_of({})
+    assert not selection.are_all_configured
+    assert selection.unknown_names(plan(), world) == ["t_a"]
     unlisted = plan(conditions=(condition("db"), condition(TREE.name, State.HELD)))
-    assert not selection.unknown(unlisted, world)
+    assert not selection.unknown_names(unlisted, world)

@@ -15,7 +15,7 @@ from bridge.model.versions.labels import (
     GOOD,
     labels_of,
 )
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.sources.pki.source import PkiRole
 from tests.support.builders import (
     NOW,
@@ -30,7 +30,9 @@ ISSUER = IssuerDocument("first", NOW + 1000 * HOUR)
 def certificate(number: int, hours: float, source: Any = REVOKES, **labels: str) -> DockerSecret:
     """Return the Docker secret of a good certificate of 30 hours, issued some hours ago."""
     issued_at = NOW - hours * HOUR
-    own = labels_of("default", "db", Identity(source, ONE_LIFE, number, timestamp(issued_at)))
+    own = labels_of(
+        "default", "db", Identity(source, ROLE_PATH_CREATED, number, timestamp(issued_at))
+    )
     own |= certificate_labels("web", f"0{number}", issued_at + 30 * HOUR, "first")
     own |= {GOOD: timestamp(issued_at + 10), **labels}
     return DockerSecret(f"id-db_v{number}", f"db_v{number}", issued_at, own)

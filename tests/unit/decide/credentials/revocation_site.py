@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     Content,
@@ -20,8 +20,8 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
-from bridge.report.vault_status.inventory import code_of
-from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.inventory import row_exit_code
+from bridge.report.vault_status.projection import build_status_documents
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
@@ -80,17 +80,17 @@ class Site(Bench):
         self.settle()
 
     def rows(self):
-        pages = project(self.desired, self.former, self.plan).pages.values()
+        pages = build_status_documents(self.desired, self.former, self.plan).pages.values()
         return {row.secret: row for page in pages for row in page.rows}
 
     def plan_without_vault(self):
         view, now = self.look(), self.clock()
-        vault = infer_vault(self.desired, view, now, self.plan.seen)
+        vault = infer_vault_view(self.desired, view, now, self.plan.seen)
         return decide(self.desired, World(vault, view), Memory(), now)
 
     def assert_reported(self):
         assert self.first_users <= self.users()
-        assert code_of(self.rows()["db"]) == Exit.HELD
+        assert row_exit_code(self.rows()["db"]) == Exit.HELD
         for plan in (self.plan, self.plan_without_vault()):
             assert [c.reason for c in plan.conditions if c.name == "db"] == [
                 Reason.REVOCATION_FAILED

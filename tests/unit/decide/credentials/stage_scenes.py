@@ -14,8 +14,8 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.marks import By, Quarantine
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import Quarantine, QuarantineCause
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.text.times import timestamp
 from tests.support.builders import (
     NOW,
@@ -36,7 +36,7 @@ GONE = seen(Gone(), Gone())
 
 
 def quarantine_label(
-    by: By, where: str = "", *, ago: float = 10.0, tried: bool = False
+    by: QuarantineCause, where: str = "", *, ago: float = 10.0, tried: bool = False
 ) -> dict[str, str]:
     """Return the label of a generation that is set aside."""
     label = "vault-bridge.aside" + (f".{where}" if where else "")
@@ -69,7 +69,11 @@ def issued_by(plan: Plan) -> tuple[int, Reason] | None:
 def rotate(to: int = 1, **more: Any) -> dict[str, Any]:
     """Return an operator's request to replace a generation."""
     return {
-        "wishes": {"db": OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="", to=to, **more)}
+        "wishes": {
+            "db": OperatorRequest(
+                do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=to, **more
+            )
+        }
     }
 
 

@@ -29,7 +29,7 @@ from bridge.model.versions.documents import (
     StaticRole,
 )
 from bridge.model.versions.labels import GOOD, ROLE, labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
 
@@ -45,7 +45,7 @@ def password(
     """Return the Docker secret of a password that was made some seconds ago."""
     source = ALONE if labels.pop("source", "") else PAIR
     all_labels = labels_of(
-        "default", name, Identity(source, ONE_LIFE, number, timestamp(NOW - age))
+        "default", name, Identity(source, ROLE_PATH_CREATED, number, timestamp(NOW - age))
     )
     all_labels |= {ROLE: role} | ({GOOD: timestamp(NOW - age + 10)} if good else {})
     all_labels |= {f"vault-bridge.{key}": value for key, value in labels.items()}

@@ -5,11 +5,16 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.deadlines import ENTRY_REMOVED, NO_SUCCESSOR, Obstacle, deadlines_of
-from bridge.decide.credentials.expiry import alarms_of
+from bridge.decide.credentials.deadlines import (
+    OBSTACLE_ENTRY_REMOVED,
+    OBSTACLE_NO_SUCCESSOR,
+    ReplacementObstacle,
+    credential_deadlines,
+)
+from bridge.decide.credentials.expiry import plan_expiry_alarms
 from bridge.decide.credentials.generations import generations_by_name
 from bridge.decide.credentials.lifetimes import Lifetime
-from bridge.decide.credentials.stage import Generation, Stage
+from bridge.decide.credentials.stage import Generation, GenerationStage
 from bridge.decide.decision import Decision
 from bridge.model.configuration.desired import FileFields, Mapping, Rollout
 from bridge.model.cycle.actions import RollService
@@ -18,28 +23,28 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.requests import Pause
-from bridge.model.stored.verdicts import Refusal
 from bridge.model.versions.documents import Unknown
 from tests.support.builders import (
-    LIVES,
     NOW,
     PATH,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
-    minted,
     plan_of,
+    second_generation_action,
     secret_of,
     seen,
     service_of,
     task_of,
+    unmanaged_secret,
     wanted,
 )
 from tests.unit.decide.credentials import pipeline_scenes as pipeline
@@ -50,17 +55,17 @@ from tests.unit.decide.rollout.placement_scenes import THEN, record
 
 DYNAMIC = desired_of(secrets=[leased("api")], rollout=Rollout(timeout=600.0))
 PIPELINE = desired_of(secrets=[replace(wanted("db", "api"), content=pipeline.HELD)])
-PIPELINE_PATHS = {PATH: document(2), ROLE: LIVES}
+PIPELINE_PATHS = {PATH: document(2), ROLE: ROLE_TTLS}
 API = service_of("api", "db_v1")
 MOVED_ON = service_of("api", "db_v2")
 FIRST, SECOND = generation_secret(1), generation_secret(2)
-ALIAS = replace(foreign("db"), labels=alias_labels("default", "db", "", FIRST.id))
+ALIAS = replace(unmanaged_secret("db"), labels=alias_labels("default", "db", "", FIRST.id))
 
 
 def of_first(world, desired=DYNAMIC, **decided):
     """Return the deadlines of db_v1, given the cycle's other decisions."""
     context = Context(desired, world, Memory(), NOW)
-    deadlines = deadlines_of(generations_by_name(context), Decision(**decided), context)
+    deadlines = credential_deadlines(generations_by_name(context), Decision(**decided), context)
     return [deadline for deadline in deadlines if deadline.generation.mirror.id == FIRST.id]
 
 
@@ -102,11 +107,11 @@ def prospect(world, desired=DYNAMIC, **decided):
     (deadline,) = of_first(world, desired, **decided)
     if deadline.obstacle:
         return deadline.obstacle.reason or "none"
-    return "leaving" if deadline.is_leaving else "coming"
+    return "leaving" if deadline.is_being_replaced else "coming"
 
 
-REFUSED = {"refusals": {"db": Refusal(Reason.VAULT_REFUSED, "no", THEN)}}
-ISSUE = {"chains": ((minted(Reason.ROTATION_DUE),),)}
+REFUSED = {"refusals": {"db": RefusedWrite(Reason.VAULT_REFUSED, "no", THEN)}}
+ISSUE = {"chains": ((second_generation_action(Reason.ROTATION_DUE),),)}
 WAIT = {"holds": (hold(Reason.TRYING_AGAIN, waits=True),)}
 
 
@@ -133,15 +138,15 @@ def test_a_successor_is_coming_unless_something_outlasts_the_expiry(swarm, decid
 
 
 def set_aside(by):
-    return {aside_label(API.id): Quarantine(by, THEN, "exit (3)").write()}
+    return {quarantine_label_name(API.id): Quarantine(by, THEN, "exit (3)").write()}
 
 
 @pytest.mark.parametrize(
     ("second", "decided", "expected"),
     [
         ({}, {}, "coming"),
-        (set_aside(By.SUSPECT), {}, "coming"),
-        (set_aside(By.FAILURE), {}, "none"),
+        (set_aside(QuarantineCause.SUSPECT), {}, "coming"),
+        (set_aside(QuarantineCause.FAILURE), {}, "none"),
         (ENDED, {}, "none"),
         (ENDED, ISSUE, "coming"),
         (ENDED, WAIT, "coming"),
@@ -168,8 +173,8 @@ OPEN = record("api", "db_v1")
     ("service", "second", "third", "holds", "expected"),
     [
         (MOVED_ON, OPEN, {}, (), "leaving"),
-        (MOVED_ON, OPEN, OPEN | set_aside(By.FAILURE), (), "leaving"),
-        (MOVED_ON, OPEN | set_aside(By.FAILURE), {}, (), "none"),
+        (MOVED_ON, OPEN, OPEN | set_aside(QuarantineCause.FAILURE), (), "leaving"),
+        (MOVED_ON, OPEN | set_aside(QuarantineCause.FAILURE), {}, (), "none"),
         (MOVED_ON, OPEN, {}, (hold(Reason.CANNOT_START, "api"),), Reason.CANNOT_START),
         (MOVED_ON, {}, {}, (), "none"),
         (API, OPEN, {}, (), "coming"),
@@ -213,8 +218,10 @@ def test_a_failed_lookup_is_an_obstacle_and_a_pending_one_is_not(reason, expecte
 def test_only_a_certificate_that_no_successor_outlasts_blames_its_issuer(role, reason):
     world = leased_world([generation_secret(1, role=role)], [API])
     context = Context(desired_of(secrets=[leased("api", role=role)]), world, Memory(), NOW)
-    final = Generation(mirror=context.mirrors[0], stage=Stage.ALIVE, final="none lasts longer")
-    (deadline,) = deadlines_of({"db": [final]}, Decision(), context)
+    final = Generation(
+        mirror=context.own_versions[0], stage=GenerationStage.ALIVE, final="none lasts longer"
+    )
+    (deadline,) = credential_deadlines({"db": [final]}, Decision(), context)
     assert deadline.obstacle.reason == reason
 
 
@@ -225,7 +232,7 @@ SOURCES = {
         static.world({"a": 100.0}, static.password(1, "a", 100.0, source="alone"), on="db_v1"),
     ),
 }
-HELD = Obstacle("it is paused", Reason.PAUSED)
+HELD = ReplacementObstacle("it is paused", Reason.PAUSED)
 AWAY = Unknown(Reason.VAULT_UNREACHABLE, "it does not answer")
 PENDING = Unknown(Reason.LOOKING_AGAIN, "it is being looked up")
 
@@ -233,19 +240,21 @@ PENDING = Unknown(Reason.LOOKING_AGAIN, "it is being looked up")
 def alarms(source, obstacle, lifetime, *, is_leaving=False, holds=()):
     desired, world = SOURCES[source]
     (deadline,) = of_first(world, desired)
-    deadline = replace(deadline, obstacle=obstacle, lifetime=lifetime, is_leaving=is_leaving)
-    return alarms_of([deadline], Decision(holds=holds), Context(desired, world, Memory(), NOW))
+    deadline = replace(deadline, obstacle=obstacle, lifetime=lifetime, is_being_replaced=is_leaving)
+    return plan_expiry_alarms(
+        [deadline], Decision(holds=holds), Context(desired, world, Memory(), NOW)
+    )
 
 
 def ending_in(seconds, failure=None):
-    return Lifetime(ends=NOW + seconds, length=60000.0, failure=failure)
+    return Lifetime(expires_at=NOW + seconds, length=60000.0, lookup_failure=failure)
 
 
 @pytest.mark.parametrize(
     ("source", "obstacle", "failure", "notice"),
     [
         ("dynamic", None, None, 600),
-        ("dynamic", NO_SUCCESSOR, None, 1200),
+        ("dynamic", OBSTACLE_NO_SUCCESSOR, None, 1200),
         ("dynamic", HELD, None, 10000),
         ("dynamic", HELD, AWAY, 20000),
         ("single", HELD, None, 1200),
@@ -261,13 +270,13 @@ def test_the_more_certain_an_expiry_the_earlier_its_alarm(source, obstacle, fail
     ("source", "obstacle", "lifetime", "is_raised"),
     [
         ("single", None, ending_in(1), False),
-        ("dynamic", ENTRY_REMOVED, ending_in(50000), True),
-        ("dynamic", HELD, Lifetime(is_over=True), True),
-        ("dynamic", None, Lifetime(is_over=True), False),
+        ("dynamic", OBSTACLE_ENTRY_REMOVED, ending_in(50000), True),
+        ("dynamic", HELD, Lifetime(is_invalid=True), True),
+        ("dynamic", None, Lifetime(is_invalid=True), False),
         ("dynamic", HELD, Lifetime(), False),
-        ("dynamic", HELD, Lifetime(failure=PENDING), False),
-        ("dynamic", HELD, Lifetime(failure=AWAY), True),
-        ("dynamic", None, Lifetime(failure=AWAY), False),
+        ("dynamic", HELD, Lifetime(lookup_failure=PENDING), False),
+        ("dynamic", HELD, Lifetime(lookup_failure=AWAY), True),
+        ("dynamic", None, Lifetime(lookup_failure=AWAY), False),
     ],
 )
 def test_some_alarms_come_at_once_and_some_never(source, obstacle, lifetime, is_raised):
@@ -282,7 +291,7 @@ def test_no_alarm_is_raised_during_the_update_or_twice():
 
 @pytest.mark.parametrize(
     ("obstacle", "left", "seconds"),
-    [(None, 5000, [4400]), (None, 100, [100]), (NO_SUCCESSOR, 5000, [1400, 3800, 5000])],
+    [(None, 5000, [4400]), (None, 100, [100]), (OBSTACLE_NO_SUCCESSOR, 5000, [1400, 3800, 5000])],
 )
 def test_the_bridge_wakes_when_an_alarm_begins_or_its_text_changes(obstacle, left, seconds):
     wake = alarms("dynamic", obstacle, ending_in(left)).wake

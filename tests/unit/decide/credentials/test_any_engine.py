@@ -21,13 +21,13 @@ from tests.support.builders import (
     actions_of,
     desired_of,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
     plan_of,
     seen,
     service_of,
-    tended,
 )
 from tests.unit.decide.credentials.engine_scenes import QUEUE
 
@@ -48,7 +48,7 @@ def _plan(*secrets: DockerSecret, first: Life, on: str = "db_v1", source: Any = 
 
 def test_a_lease_without_a_known_limit_is_renewed() -> None:
     plan = _plan(_secret(1), first=life(9000, 300, granted=600.0, renewed=True))
-    assert tended(plan) == {"db_v1": ["RENEW_LEASE"]}
+    assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"]}
     assert not actions_of(plan, MintGeneration)
 
 
@@ -61,7 +61,7 @@ def test_a_renewal_that_gives_less_than_the_first_ttl_shows_the_limit() -> None:
 @pytest.mark.parametrize(("age", "replaced"), [(3000, False), (4100, True)])
 def test_a_lease_that_cannot_be_renewed_is_replaced_in_time(age: float, replaced: bool) -> None:
     plan = _plan(_secret(1), first=life(age, 6000 - age, renewable=False))
-    assert tended(plan) == {}
+    assert lease_steps(plan) == {}
     assert bool(actions_of(plan, MintGeneration)) == replaced
 
 
@@ -74,7 +74,7 @@ def test_unrenewable_lease_is_revoked_after_its_grace(
 ) -> None:
     secrets = _secret(1, retired=retired), _secret(2)
     plan = _plan(*secrets, first=life(left=left, renewable=False), on="db_v2")
-    assert tended(plan).get("db_v1", []) == steps
+    assert lease_steps(plan).get("db_v1", []) == steps
 
 
 @pytest.mark.parametrize(("age", "rolled"), [(5, False), (21, True)])
@@ -83,7 +83,7 @@ def test_no_service_gets_a_credential_before_it_is_ready(age: float, rolled: boo
     secrets = _secret(1, slow), _secret(2, slow, good=False, age=age)
     plan = _plan(*secrets, first=life(), source=slow)
     assert bool(actions_of(plan, RollService)) == rolled
-    assert tended(plan) == {}
+    assert lease_steps(plan) == {}
     if not rolled:
         assert [(hold.reason, hold.waits) for hold in plan.holds] == [(Reason.SETTLING, True)]
         assert plan.wake_at == NOW + 15

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.next_cycle.remember import remember
-from bridge.decide.versions.cautions import cautions
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.versions.command_messages import command_warnings
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
@@ -27,8 +27,8 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone, certificate_labels
-from bridge.model.stored.marks import By, Quarantine
-from bridge.model.stored.requests import Do, OperatorRequest, Request
+from bridge.model.stored.marks import Quarantine, QuarantineCause
+from bridge.model.stored.requests import OperatorRequest, RequestCommand, RotationRequest
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     IssuerDocument,
@@ -55,6 +55,7 @@ from tests.support.builders import (
     PATH,
     actions_of,
     desired_of,
+    lease_steps,
     leased,
     leased_world,
     life,
@@ -62,7 +63,6 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
-    tended,
 )
 from tests.unit.decide.credentials.certificate_scenes import (
     HOUR,
@@ -162,8 +162,8 @@ def test_nothing_is_concluded_from_a_damaged_expiry() -> None:
 def test_former_certificate_stays_while_a_task_has_it() -> None:
     secrets, api = (certificate(1, 2), certificate(2, 1)), service_of("api", "db_v2")
     tasks = [task_of(api, "db_v2"), task_of(api, "db_v1", number=2)]
-    assert tended(_plan(_world(*secrets, tasks=tasks))) == {}
-    assert tended(_plan(_world(*secrets))) == {"db_v1": ["RETIRE"]}
+    assert lease_steps(_plan(_world(*secrets, tasks=tasks))) == {}
+    assert lease_steps(_plan(_world(*secrets))) == {"db_v1": ["RETIRE"]}
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_revocation_after_grace_follows_the_current_configuration(
 ) -> None:
     """Both were issued in the same second, and are two credentials all the same."""
     world = _world(certificate(1, 1, then, **_retired(since)), certificate(2, 1, now))
-    assert tended(_plan(world, now)).get("db_v1", []) == steps
+    assert lease_steps(_plan(world, now)).get("db_v1", []) == steps
 
 
 @pytest.mark.parametrize(("hours", "noted"), [(29, []), (31, [Reason.CREDENTIAL_ENDED])])
@@ -195,7 +195,7 @@ def test_unrevoked_certificate_is_tracked_until_it_expires(
 
 
 def test_a_request_to_revoke_is_refused_without_revoke() -> None:
-    request = OperatorRequest(do=Do.ROTATE, at="t", to=1, at_once=True, first=True)
+    request = OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1, at_once=True, first=True)
     plan = _plan(_world(certificate(1, 1, KEEPS), wishes={"db": request}), KEEPS)
     reasons = {action.reason for chain in plan.chains for action in chain}
     assert Reason.WISH_REFUSED in reasons
@@ -204,7 +204,7 @@ def test_a_request_to_revoke_is_refused_without_revoke() -> None:
 
 def test_a_request_in_vault_is_answered_once_whatever_the_clocks_say() -> None:
     requested_at = timestamp(NOW - HOUR + 1)
-    for labels, mints in (({}, 1), (Request(str(PATH), 1, requested_at, ()).label, 0)):
+    for labels, mints in (({}, 1), (RotationRequest(str(PATH), 1, requested_at, ()).label, 0)):
         world = _world(certificate(1, 1, **labels))
         paths = {
             **world.vault.paths,
@@ -217,7 +217,7 @@ def test_a_request_in_vault_is_answered_once_whatever_the_clocks_say() -> None:
 def test_commands_know_the_expiry_without_vault() -> None:
     world = _world(certificate(1, 1))
     assert read_view(write_view(world.vault)).paths == world.vault.paths
-    inferred = infer_vault(desired_of(secrets=[leased("api", role=REVOKES)]), world.swarm, NOW)
+    inferred = infer_vault_view(desired_of(secrets=[leased("api", role=REVOKES)]), world.swarm, NOW)
     plan = _plan(replace(world, vault=inferred))
     assert not actions_of(plan, RollService)
     assert plan.conditions[0].leases[0].hard_end == NOW + 29 * HOUR
@@ -242,7 +242,7 @@ def test_older_bridges_cannot_misread_its_labels() -> None:
 def test_useless_issuer_is_reported_and_nothing_is_issued(
     issuer: IssuerDocument, hours: float
 ) -> None:
-    request = OperatorRequest(do=Do.ROTATE, at="t", to=1)
+    request = OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1)
     plan = _plan(_world(certificate(1, hours), issuer=issuer, wishes={"db": request}))
     assert not _issue_reasons(plan)
     assert plan.conditions[0].state == State.HELD
@@ -274,7 +274,7 @@ def _after_failure(world: World, reason: Reason, kind: type, then: World) -> Pla
     desired = desired_of(secrets=[leased("api", role=REVOKES)])
     (action,) = actions_of(_plan(world), kind)
     failure = Outcome(action, Result.FAILED, "no", reason=reason)
-    return decide(desired, then, remember(desired, Memory(), world, [failure], NOW), NOW)
+    return decide(desired, then, next_memory(desired, Memory(), world, [failure], NOW), NOW)
 
 
 @pytest.mark.parametrize(("issuer", "mints"), [("first", 0), ("second", 1)])
@@ -312,8 +312,8 @@ def test_new_keys_survive_the_label() -> None:
 def test_a_rollback_to_a_certificate_of_a_former_issuer_is_warned_of(issuer):
     newer = certificate(2, 1, **certificate_labels("web", "02", NOW + HOUR, issuer))
     swarm = leased_world([certificate(1, 2), newer], []).swarm
-    request = OperatorRequest(do=Do.ROLLBACK, at=timestamp(NOW), to=1)
-    text = " ".join(cautions("db", request, swarm.mirrors_of("default", "db"), swarm))
+    request = OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(NOW), to=1)
+    text = " ".join(command_warnings("db", request, swarm.versions_of("default", "db"), swarm))
     assert ("former issuer" in text) == (issuer == "second")
 
 
@@ -350,7 +350,11 @@ def test_certificate_of_the_revoked_present_issuer_is_marked_as_lost():
     ids=["valid", "revoked", "marked", "chain expired"],
 )
 def test_failed_successor_is_not_rolled_back_to_what_clients_refuse(labels, views, rolled_back):
-    failure = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, timestamp(NOW), "x").write()}
+    failure = {
+        "vault-bridge.aside.id-api": Quarantine(
+            QuarantineCause.FAILURE, timestamp(NOW), "x"
+        ).write()
+    }
     own = certificate_labels("web", "02", NOW + 29 * HOUR, "second")
     successor = certificate(2, 1, **own, **failure, **{GOOD: ""})
     plan = _plan(_world(certificate(1, 2, **labels), successor, issuer=SECOND, views=views))

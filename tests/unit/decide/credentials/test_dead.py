@@ -6,22 +6,23 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, RollRecord
+from bridge.model.stored.marks import QuarantineCause, RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
-from bridge.model.versions.labels import AT_ONCE, CRASHES, DEAD, RETIRING, ROLL, TRIES
+from bridge.model.versions.labels import CRASHES, DEAD, RETIRING, REVOKE_AT_ONCE, ROLL, TRIES
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import (
     NOW,
     actions_of,
     desired_of,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
@@ -29,7 +30,6 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
-    tended,
 )
 from tests.unit.decide.credentials.stage_scenes import issued_by, plan_for, quarantine_label, rotate
 
@@ -43,7 +43,7 @@ def after_failure(world, reason, later=0.5):
     """Plan again after the only step of the first plan has failed."""
     (step,) = actions_of(plan_of(DESIRED, world), TendGeneration)
     failure = Outcome(step, Result.FAILED, "because", reason=reason)
-    memory = remember(DESIRED, Memory(), world, [failure], NOW)
+    memory = next_memory(DESIRED, Memory(), world, [failure], NOW)
     return plan_of(DESIRED, world, memory, NOW + later)
 
 
@@ -80,11 +80,11 @@ def test_mark_counts_after_a_restart_whatever_vault_answers(fate) -> None:
     plan = plan_for([generation_secret(1, labels=IS_DEAD)], "db_v1", {"db_v1": seen(fate)})
     assert plan.conditions[0].state != State.SYNCED
     assert "id-db_v1" in plan.unconfirmed
-    assert not tended(plan)
+    assert not lease_steps(plan)
 
 
 def test_dead_credential_is_no_rollback_target() -> None:
-    failed = generation_secret(2, good=False, labels=quarantine_label(By.FAILURE))
+    failed = generation_secret(2, good=False, labels=quarantine_label(QuarantineCause.FAILURE))
     assert actions_of(plan_for([generation_secret(1), failed], "db_v2"), RollService)
     dead = generation_secret(1, labels=IS_DEAD)
     assert not actions_of(plan_for([dead, failed], "db_v2"), RollService)
@@ -92,8 +92,8 @@ def test_dead_credential_is_no_rollback_target() -> None:
 
 def test_dead_credential_is_renewed_while_in_use_and_then_revoked_without_grace() -> None:
     dead = generation_secret(1, labels=IS_DEAD)
-    assert tended(plan_for([dead], "db_v1", RENEWAL_DUE)) == {"db_v1": ["RENEW_LEASE"]}
-    assert tended(plan_for([dead, generation_secret(2)], "db_v2")) == {
+    assert lease_steps(plan_for([dead], "db_v1", RENEWAL_DUE)) == {"db_v1": ["RENEW_LEASE"]}
+    assert lease_steps(plan_for([dead, generation_secret(2)], "db_v2")) == {
         "db_v1": ["RETIRE", "REVOKE"]
     }
 
@@ -147,7 +147,11 @@ def test_crashes_that_return_get_three_generations_until_a_task_has_run_for_long
 
 
 def did_not_help(ago, tries=1):
-    labels = {CRASHES: "1", TRIES: str(tries), **quarantine_label(By.SERVICE, "id-api", ago=ago)}
+    labels = {
+        CRASHES: "1",
+        TRIES: str(tries),
+        **quarantine_label(QuarantineCause.SERVICE, "id-api", ago=ago),
+    }
     return [generation_secret(1, age=9000.0), generation_secret(2, good=False, labels=labels)]
 
 
@@ -171,26 +175,26 @@ def test_lease_that_vault_does_not_shorten_is_revoked_after_its_grace(reason) ->
     secrets = [generation_secret(1, labels={RETIRING: timestamp(NOW)}), generation_secret(2)]
     world = leased_world(secrets, [service_of("api", "db_v2")])
     waiting = after_failure(world, reason, later=29.0)
-    assert "REVOKE" not in tended(waiting).get("db_v1", [])
+    assert "REVOKE" not in lease_steps(waiting).get("db_v1", [])
     assert waiting.wake_at == NOW + 30.0
-    assert tended(after_failure(world, reason, later=30.0)) == {"db_v1": ["REVOKE"]}
+    assert lease_steps(after_failure(world, reason, later=30.0)) == {"db_v1": ["REVOKE"]}
 
 
 def test_rotate_now_marks_the_credential_of_a_former_role() -> None:
     former = generation_secret(1, role=DatabaseRole("", "database", "former"))
     for secrets in ([former], [former, generation_secret(2)]):
         plan = plan_for(secrets, "db_v1", **rotate(len(secrets), at_once=True))
-        assert "db_v1" in marked(plan, AT_ONCE)
+        assert "db_v1" in marked(plan, REVOKE_AT_ONCE)
 
 
 def test_rotate_now_ends_an_unused_credential_although_its_successor_is_not_good() -> None:
     def steps(labels, on):
         secrets = [generation_secret(1, labels=labels), generation_secret(2, good=False)]
-        return tended(plan_for(secrets, on))
+        return lease_steps(plan_for(secrets, on))
 
     assert steps({}, "") == {}
-    assert steps({AT_ONCE: "now"}, "db_v1") == {}
-    assert steps({AT_ONCE: "now"}, "") == {"db_v1": ["RETIRE", "REVOKE"]}
+    assert steps({REVOKE_AT_ONCE: "now"}, "db_v1") == {}
+    assert steps({REVOKE_AT_ONCE: "now"}, "") == {"db_v1": ["RETIRE", "REVOKE"]}
 
 
 def test_dead_credential_of_a_former_role_is_withheld_too() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.service import Kind
+from bridge.model.swarm.service import ServiceMode
 from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument, StaticRole
 from tests.support.builders import (
     desired_of,
@@ -67,7 +67,7 @@ def test_a_deadline_that_no_switch_escapes_raises_the_alarm(a, b):
 )
 def test_a_held_job_raises_the_alarm_hours_before_the_expiry_and_after_it(a, alarm):
     secrets = password(1, "a", DAY), password(2, "b", HOUR)
-    services = service_of("api", "db_v2"), service_of("job", "db_v1", kind=Kind.JOB)
+    services = service_of("api", "db_v2"), service_of("job", "db_v1", kind=ServiceMode.JOB)
     plan = planned(
         world_of({PAIR: StaticDocument({"a": a, "b": role(age=HOUR)})}, secrets, services)
     )

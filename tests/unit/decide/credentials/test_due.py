@@ -7,9 +7,9 @@ from dataclasses import replace
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from tests.support.builders import (
-    BORN,
+    PATH_CREATED,
     actions_of,
     desired_of,
     generation_secret,
@@ -30,7 +30,9 @@ def _plan_with_former_in_use(*, lost: bool, asked: bool = True) -> Plan:
         task_of(API, "db_v1", number=2, node="n", desired_state="shutdown", lost=lost),
     ]
     world = leased_world([generation_secret(1), generation_secret(2)], [API], tasks=tasks)
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at=BORN, to=2)} if asked else {}
+    requests = (
+        {"db": OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED, to=2)} if asked else {}
+    )
     world = replace(world, swarm=replace(world.swarm, wishes=requests))
     return plan_of(desired_of(secrets=[leased("api")]), world)
 

@@ -7,50 +7,56 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.generations import generations_by_name, with_leases
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.credentials.generations import generations_by_name, with_credentials_to_issue
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.cycle.actions import MintGeneration, RollService, Tend, TendGeneration
+from bridge.model.cycle.actions import CredentialStep, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import END_FIRST, END_NOW, GenerationView, Gone, Leased
-from bridge.model.stored.marks import By
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
-from bridge.model.stored.verdicts import Refusal
+from bridge.model.stored.leased import (
+    REVOKE_BEFORE_ROLLOUT,
+    REVOKE_WITHOUT_GRACE,
+    GenerationView,
+    Gone,
+    Leased,
+)
+from bridge.model.stored.marks import QuarantineCause
+from bridge.model.stored.refusals import RefusedWrite
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
 from bridge.model.versions.labels import (
     ACCESSOR,
-    AT_ONCE,
-    ENDED,
+    EXPIRED_OR_REVOKED,
     LEASE,
     PREFIX,
     RETIRING,
+    REVOKE_AT_ONCE,
     TRIES,
     VANISHED,
 )
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    LIVES,
     NOW,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     custody,
     desired_of,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
     plan_of,
     seen,
     service_of,
-    tended,
 )
 from tests.unit.decide.credentials.stage_scenes import GONE, old, quarantine_label, vanished_before
 
@@ -73,7 +79,7 @@ def world_with(
     """Return a world in which the service uses one generation of each secret."""
     secrets = [generation_secret(1, name=name, role=ROLES[name]) for name in names]
     services = [service_of("api", *(f"{name}_v1" for name in names))]
-    paths = {ROLES[name]: LIVES for name in names}
+    paths = {ROLES[name]: ROLE_TTLS for name in names}
     return leased_world([*secrets, *more], services, views, lives=paths)
 
 
@@ -178,7 +184,7 @@ def test_nothing_is_retired_while_many_leases_are_missing() -> None:
 
 def _retired(plan: Plan) -> set[str]:
     steps = actions_of(plan, TendGeneration)
-    return {action.docker_name for action in steps if action.step == Tend.RETIRE}
+    return {action.docker_name for action in steps if action.step == CredentialStep.RETIRE}
 
 
 # --- memory between cycles -----------------------------------------------------------------------
@@ -187,11 +193,11 @@ def _retired(plan: Plan) -> set[str]:
 def test_missing_lease_is_remembered_until_it_is_found() -> None:
     desired = desired_with("api", names=("one",))
     gone = world_with({"one_v1": seen(Gone(), at=NOW)}, ("one",))
-    memory = remember(desired, Memory(), gone, (), NOW)
+    memory = next_memory(desired, Memory(), gone, (), NOW)
     assert memory.vanished == {"id-one_v1": NOW}
     later = world_with({"one_v1": seen(Gone(), at=NOW + 9)}, ("one",))
-    assert remember(desired, memory, later, (), NOW).vanished == {"id-one_v1": NOW}
-    assert not remember(desired, memory, world_with({}, ("one",)), (), NOW).vanished
+    assert next_memory(desired, memory, later, (), NOW).vanished == {"id-one_v1": NOW}
+    assert not next_memory(desired, memory, world_with({}, ("one",)), (), NOW).vanished
 
 
 # --- maximum expiry, and unreadable sources ------------------------------------------------------
@@ -207,11 +213,11 @@ def test_leaving_an_invalid_or_expiring_credential_is_urgent() -> None:
     ]
     for view, labels, urgent in cases:
         secret = generation_secret(1, name="one", role=ROLES["one"], labels=labels)
-        world = leased_world([secret], [], {"one_v1": view}, lives={ROLES["one"]: LIVES})
+        world = leased_world([secret], [], {"one_v1": view}, lives={ROLES["one"]: ROLE_TTLS})
         memory = vanished_before("one_v1") if view is GONE else Memory()
         target = find_target(desired.secrets[0], "default", world, memory, NOW)
         context = Context(desired, world, memory, NOW)
-        [result] = with_leases([target], generations_by_name(context), context)
+        [result] = with_credentials_to_issue([target], generations_by_name(context), context)
         assert bool(result.urgent) is urgent
 
 
@@ -223,7 +229,7 @@ def test_unreadable_role_stops_issuing_but_not_renewals() -> None:
     world = leased_world([generation_secret(1)], services, views, lives=unreadable)
     plan = plan_of(desired_of(secrets=[leased("api", rotate_every=10.0)]), world)
     assert not issued(plan)
-    assert tended(plan) == {"db_v1": ["RENEW_LEASE"]}
+    assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"]}
     assert Reason.PERMISSION_DENIED in {hold.reason for hold in plan.holds}
 
 
@@ -234,7 +240,7 @@ def test_unreadable_rotate_on_path_is_reported() -> None:
         (Unreadable(Reason.PATH_MISSING, "nothing"), False),  # nobody has asked yet
         (Unreadable(Reason.VAULT_UNREACHABLE, "away"), False),
     ):
-        world = leased_world([generation_secret(1)], lives={ROLE: LIVES, trigger: answer})
+        world = leased_world([generation_secret(1)], lives={ROLE: ROLE_TTLS, trigger: answer})
         plan = plan_of(desired_of(secrets=[leased("api", rotate_on=trigger)]), world)
         assert any("rotate_on" in hold.message for hold in plan.holds) is reported
         assert not issued(plan)
@@ -257,9 +263,9 @@ def test_new_role_gets_a_generation_before_the_former_is_retired() -> None:
 @pytest.mark.parametrize("over", [False, True])
 def test_a_secret_that_moved_back_to_its_former_role_keeps_one_credential(over: bool) -> None:
     """Also while its stack is away for a moment: each role's generation was good once."""
-    former = generation_secret(1, labels={ENDED: timestamp(NOW)} if over else {})
+    former = generation_secret(1, labels={EXPIRED_OR_REVOKED: timestamp(NOW)} if over else {})
     other = DatabaseRole("", "database", "other")
-    lives = {ROLE: LIVES, other: LIVES}
+    lives = {ROLE: ROLE_TTLS, other: ROLE_TTLS}
     world = leased_world([former, generation_secret(2, role=other)], lives=lives)
     plan = plan_of(desired_of(secrets=[leased("api")]), world)
     assert _retired(plan) == (set() if over else {"db_v2"})
@@ -271,7 +277,7 @@ OTHER = DatabaseRole("", "database", "other")
 def _plan_after_move(secrets, on=None, views=None, memory=Memory()):
     """Decide for a secret that has moved from ``ROLE`` to ``OTHER``."""
     services = [service_of("api", on) if on else service_of("api")]
-    world = leased_world(secrets, services, views, lives={OTHER: LIVES})
+    world = leased_world(secrets, services, views, lives={OTHER: ROLE_TTLS})
     return plan_of(desired_of(secrets=[leased("api", role=OTHER)], rollout=ROLLOUT), world, memory)
 
 
@@ -286,14 +292,14 @@ def _plan_after_move(secrets, on=None, views=None, memory=Memory()):
 )
 def test_lease_of_a_former_role_is_replaced_after_a_rollback_to_it(former, reason):
     """I17: the only generation of the configured role is set aside."""
-    labels = quarantine_label(By.OPERATOR, "id-api")
+    labels = quarantine_label(QuarantineCause.OPERATOR, "id-api")
     secrets = [generation_secret(1), generation_secret(2, role=OTHER, good=False, labels=labels)]
     plan = _plan_after_move(secrets, "db_v1", {"db_v1": former}, vanished_before("db_v1"))
     assert issued(plan).get("db") == reason
 
 
 def test_lost_lease_of_a_former_role_is_replaced_for_a_service_that_failed_on_the_new_one():
-    labels = quarantine_label(By.FAILURE, "id-api", ago=700.0)
+    labels = quarantine_label(QuarantineCause.FAILURE, "id-api", ago=700.0)
     secrets = [generation_secret(1), generation_secret(2, role=OTHER, labels=labels, age=800.0)]
     assert not issued(_plan_after_move(secrets, "db_v1"))
     assert issued(_plan_after_move(secrets, "db_v1", {"db_v1": GONE}, vanished_before("db_v1")))
@@ -310,7 +316,7 @@ def test_former_mount_that_does_not_answer_holds_no_replacement():
 def test_good_credential_of_a_former_role_is_not_the_spare_that_goes():
     """I4 and I14: of three that nothing uses, the one that was never tried is retired."""
     secrets = [
-        generation_secret(1, labels=quarantine_label(By.OPERATOR, "id-api")),
+        generation_secret(1, labels=quarantine_label(QuarantineCause.OPERATOR, "id-api")),
         generation_secret(2, good=False),
         generation_secret(3, role=OTHER, good=False),
     ]
@@ -321,7 +327,11 @@ def test_hold_on_one_secret_delays_no_other() -> None:
     """I8."""
     away = Unknown(Reason.VAULT_UNREACHABLE, "no answer")
     failed = generation_secret(
-        2, name="two", role=ROLES["two"], good=False, labels=quarantine_label(By.FAILURE, "id-api")
+        2,
+        name="two",
+        role=ROLES["two"],
+        good=False,
+        labels=quarantine_label(QuarantineCause.FAILURE, "id-api"),
     )
     views = {"one_v1": seen(away, away), "three_v1": old(4500.0)}
     plan = plan_of(desired_with("api"), world_with(views, more=(failed,)))
@@ -337,7 +347,7 @@ def test_labels_are_read_as_far_as_they_make_sense() -> None:
     assert Leased.read({LEASE: "l", f"{PREFIX}role": "app"}) is None
     assert Leased.read({**both, ACCESSOR: ""}) is None
     assert Leased.read(both) == Leased(role="app", lease="l", accessor="a")
-    more = {RETIRING: "t", AT_ONCE: "now", TRIES: "2", VANISHED: "t1,t2"}
+    more = {RETIRING: "t", REVOKE_AT_ONCE: "now", TRIES: "2", VANISHED: "t1,t2"}
     credential = Leased.read({**both, **more})
     assert credential == Leased(
         role="app",
@@ -349,7 +359,7 @@ def test_labels_are_read_as_far_as_they_make_sense() -> None:
         tries=2,
         vanished=("t1", "t2"),
     )
-    assert credential.over
+    assert credential.is_retiring_or_invalid
     damaged = Leased.read({**both, TRIES: "-1"})
     assert damaged is not None
     assert damaged.tries == 1
@@ -374,7 +384,7 @@ def test_failure_to_issue_is_visible_to_commands() -> None:
     failing = Memory(backoffs={"mint db": backoff})
     plan = plan_of(desired, world, failing)
     kept = plan.refusals["db"]
-    assert Refusal.read(kept.write()) == kept
+    assert RefusedWrite.read(kept.write()) == kept
     with_refusal = replace(world, swarm=replace(world.swarm, refusals={"db": kept}))
     assert plan_of(desired, with_refusal, failing).refusals == {"db": kept}
     (condition,) = plan_of(desired, with_refusal).conditions
@@ -409,8 +419,14 @@ def test_only_revoke_first_skips_waiting_for_the_precheck(first: bool, untried: 
     """``rotate --now`` leaves services a valid credential; ``--revoke-first`` does not."""
     precheck = Precheck(engine=Engine.POSTGRESQL, host="db", port=5432)
     desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)], rollout=ROLLOUT)
-    labels = {AT_ONCE: END_FIRST, RETIRING: timestamp(NOW)} if first else {AT_ONCE: END_NOW}
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), to=1, at_once=True, first=first)
+    labels = (
+        {REVOKE_AT_ONCE: REVOKE_BEFORE_ROLLOUT, RETIRING: timestamp(NOW)}
+        if first
+        else {REVOKE_AT_ONCE: REVOKE_WITHOUT_GRACE}
+    )
+    request = OperatorRequest(
+        do=RequestCommand.ROTATE, at=timestamp(NOW), to=1, at_once=True, first=first
+    )
     secrets, services = [generation_secret(1, labels=labels)], [service_of("api", "db_v1")]
     plan = plan_of(desired, leased_world(secrets, services, wishes={"db": request}))
     (issue,) = actions_of(plan, MintGeneration)
@@ -418,7 +434,7 @@ def test_only_revoke_first_skips_waiting_for_the_precheck(first: bool, untried: 
 
 
 def test_a_pause_is_named_as_the_reason_for_a_missing_first_generation() -> None:
-    world = leased_world([], [service_of("api")], lives={ROLES["one"]: LIVES})
+    world = leased_world([], [service_of("api")], lives={ROLES["one"]: ROLE_TTLS})
     world = replace(world, swarm=replace(world.swarm, pauses={"": Pause("t")}))
     plan = plan_of(desired_with("api", names=("one",)), world)
     assert issued(plan) == {}

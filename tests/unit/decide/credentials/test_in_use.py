@@ -9,8 +9,8 @@ import pytest
 
 from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.cycle.memory import Memory
@@ -18,14 +18,14 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.snapshot import read_memory, write_memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
-from bridge.model.versions.labels import ENDED, ROLL
-from bridge.report.metrics.definitions import HARD_END, HOLDS, UNMAPPED
-from bridge.report.metrics.states import states
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, ROLL
+from bridge.report.metrics.definitions import HOLDS, MAXIMUM_EXPIRY, UNMAPPED
+from bridge.report.metrics.states import state_metrics
 from bridge.report.status.exits import exit_code
-from bridge.report.status.table import first_end
+from bridge.report.status.table import first_expiry_sentence
 from tests.support.builders import (
     NOW,
     ROLE,
@@ -72,10 +72,10 @@ def test_a_removed_entry_names_each_service_and_the_maximum_ttl():
 
 def test_a_removed_entry_in_use_has_lease_metrics():
     report = CycleReport(at=NOW, took=0.0, world=in_use(), plan=after_removal(in_use()))
-    gauges = states(SimpleNamespace(desired=REMOVED), report, {})
+    gauges = state_metrics(SimpleNamespace(desired=REMOVED), report, {})
     samples = {gauge.name: [sample.value for sample in gauge.samples] for gauge in gauges}
-    assert samples[HARD_END.full] == [NOW + 900]
-    assert samples[HOLDS.full] == samples[UNMAPPED.full] == [1]
+    assert samples[MAXIMUM_EXPIRY.full_name] == [NOW + 900]
+    assert samples[HOLDS.full_name] == samples[UNMAPPED.full_name] == [1]
 
 
 def test_only_an_unconfigured_role_in_use_is_read_in_addition():
@@ -91,7 +91,7 @@ def test_only_an_unconfigured_role_in_use_is_read_in_addition():
         in_use(answer=Unreadable(Reason.PERMISSION_DENIED, "403")),
         in_use(SEALED, Unreadable(*SEAL)),
         in_use(seen(Gone())),
-        replace(in_use(), vault=infer_vault(REMOVED, in_use().swarm, NOW)),
+        replace(in_use(), vault=infer_vault_view(REMOVED, in_use().swarm, NOW)),
     ],
     ids=["role denied", "sealed", "missed once", "swarm alone"],
 )
@@ -104,7 +104,7 @@ def test_a_removed_entry_alarms_without_a_date_where_none_is_known(world):
 @pytest.mark.parametrize(("a", "lost"), [(role(HOUR), False), (role(age=10), True)])
 def test_a_removed_static_role_ends_with_vaults_rotation(a, lost):
     (condition,) = after_removal(on_a(a, role())).conditions
-    assert (condition.reason, condition.lost) == (Reason.LEASE_ENDING, lost)
+    assert (condition.reason, condition.has_lost_credential) == (Reason.LEASE_ENDING, lost)
     assert condition.deadline == (None if lost else NOW + HOUR)
 
 
@@ -127,16 +127,21 @@ def test_a_dead_credential_is_not_exit_0_while_it_is_replaced():
     ("later", "alarm", "lost"), [(299, False, False), (301, True, False), (501, True, True)]
 )
 def test_a_local_command_knows_the_time_left_during_a_seal(later, alarm, lost):
-    memory = read_memory(write_memory(remember(CONFIGURED, Memory(), in_use(), (), NOW)))
+    memory = read_memory(write_memory(next_memory(CONFIGURED, Memory(), in_use(), (), NOW)))
     plan = decide(CONFIGURED, in_use(SEALED, Unreadable(*SEAL)), memory, NOW + later)
     assert alarms(plan) == [("api", Reason.VAULT_UNREACHABLE)] * alarm
-    assert (plan.conditions[0].innermost, plan.conditions[0].lost) == (SEAL[0], lost)
+    assert (plan.conditions[0].root_reason, plan.conditions[0].has_lost_credential) == (
+        SEAL[0],
+        lost,
+    )
 
 
 def test_a_command_elsewhere_learns_the_time_left_from_the_leader():
-    memory = remember(CONFIGURED, Memory(), in_use(), (), NOW)
+    memory = next_memory(CONFIGURED, Memory(), in_use(), (), NOW)
     world = in_use(SEALED, Unreadable(*SEAL, everywhere=True))
-    vault = infer_vault(CONFIGURED, world.swarm, NOW, decide(CONFIGURED, world, memory, NOW).seen)
+    vault = infer_vault_view(
+        CONFIGURED, world.swarm, NOW, decide(CONFIGURED, world, memory, NOW).seen
+    )
     (condition,) = decide(CONFIGURED, replace(world, vault=vault), Memory(), NOW).conditions
     assert timestamp(NOW + 500) in condition.message
 
@@ -144,13 +149,13 @@ def test_a_command_elsewhere_learns_the_time_left_from_the_leader():
 def test_a_bridge_that_started_during_the_seal_says_that_it_knows_no_time():
     plan = decide(CONFIGURED, in_use(SEALED, Unreadable(*SEAL)), Memory(), NOW)
     assert alarms(plan) == [("", Reason.VAULT_UNREACHABLE)]
-    assert "cannot look up" in first_end(plan.conditions, NOW)
+    assert "cannot look up" in first_expiry_sentence(plan.conditions, NOW)
 
 
 @pytest.mark.parametrize(("left", "alarm"), [(20 * HOUR, False), (HOUR, True)])
 def test_a_static_pair_keeps_its_deadline_during_a_seal(left, alarm):
     world = on_a(role(left), role())
-    memory = remember(configured(), Memory(), world, (), NOW)
+    memory = next_memory(configured(), Memory(), world, (), NOW)
     sealed = replace(world, vault=replace(world.vault, paths={PAIR: Unreadable(*SEAL)}))
     assert bool(alarms(decide(configured(), sealed, memory, NOW))) == alarm
 
@@ -163,9 +168,11 @@ def test_a_failed_update_takes_no_dead_credential_from_its_tasks(has_failed):
         f"{ROLL}id-api": RollRecord(before=(reference("db_v1").write(),), index=9, at=at).write()
     }
     if has_failed:
-        labels[aside_label("id-api")] = Quarantine(By.FAILURE, at, "exit 3").write()
+        labels[quarantine_label_name("id-api")] = Quarantine(
+            QuarantineCause.FAILURE, at, "exit 3"
+        ).write()
     secrets = [
-        generation_secret(1, labels={ENDED: at}),
+        generation_secret(1, labels={EXPIRED_OR_REVOKED: at}),
         generation_secret(2, labels=labels, good=False),
         generation_secret(3, good=False),
     ]

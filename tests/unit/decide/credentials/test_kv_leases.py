@@ -15,22 +15,22 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone, lease_labels
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
-from bridge.model.versions.labels import ENDED
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED
 from tests.support.builders import (
-    LIVES,
     NOW,
     PATH,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     custody,
     desired_of,
     document,
+    lease_steps,
     leased_world,
     life,
     plan_of,
     seen,
     service_of,
-    tended,
     wanted,
 )
 from tests.unit.decide.credentials.pipeline_scenes import HELD, version
@@ -56,7 +56,7 @@ def planned(
         [version(1), version(2)],
         [service_of("api", on)],
         {"db_v2": view or seen()},
-        lives={PATH: document(current), ROLE: LIVES},
+        lives={PATH: document(current), ROLE: ROLE_TTLS},
     )
     return plan_of(desired, world, memory)
 
@@ -108,7 +108,7 @@ def test_version_with_an_invalid_or_foreign_lease_is_reported_and_not_rolled_out
 
 def test_alarm_asks_for_a_new_version_before_the_lease_expires() -> None:
     """Two timeouts before the maximum expiry are enough to roll out, and to roll back."""
-    last = LIVES.max_ttl - 2 * TIMEOUT
+    last = ROLE_TTLS.max_ttl - 2 * TIMEOUT
     early, late = planned(seen(life(age=last - 60))), planned(seen(life(age=last + 1)))
     assert Reason.LEASE_ENDING not in held(early)
     assert Reason.LEASE_ENDING in held(late)
@@ -118,7 +118,7 @@ def test_alarm_asks_for_a_new_version_before_the_lease_expires() -> None:
 def test_a_revoked_lease_in_use_keeps_its_reason_and_raises_the_alarm() -> None:
     plan = planned(GONE, SEEN_GONE_BEFORE, on="db_v2")
     (condition,) = plan.conditions
-    assert (condition.reason, condition.lost) == (Reason.LEASE_VANISHED, True)
+    assert (condition.reason, condition.has_lost_credential) == (Reason.LEASE_VANISHED, True)
     assert Reason.LEASE_ENDING in held(plan)
 
 
@@ -137,8 +137,8 @@ def test_unconfirmed_loss_is_reported_although_no_service_would_move() -> None:
 def test_shared_lease_is_revoked_with_its_last_version() -> None:
     """A pipeline wrote it twice; only the last version to be retired revokes it."""
     first, second = (replace(version(n), labels={**version(n).labels, **LEASE}) for n in (1, 2))
-    secret, ended = replace(wanted("db", "api"), content=HELD), {ENDED: timestamp(NOW)}
-    lives = {PATH: document(3), ROLE: LIVES}
+    secret, ended = replace(wanted("db", "api"), content=HELD), {EXPIRED_OR_REVOKED: timestamp(NOW)}
+    lives = {PATH: document(3), ROLE: ROLE_TTLS}
 
     def planned(*secrets: DockerSecret) -> Plan:
         services = [service_of("api", "db_v3")]
@@ -146,7 +146,7 @@ def test_shared_lease_is_revoked_with_its_last_version() -> None:
         return plan_of(desired_of(secrets=[secret]), world)
 
     plan = planned(first, second)
-    (note,) = (note for note in actions_of(plan, Annotate) if ENDED in note.put)
-    assert (note.docker_name, tended(plan)) == ("db_v2", {})
+    (note,) = (note for note in actions_of(plan, Annotate) if EXPIRED_OR_REVOKED in note.put)
+    assert (note.docker_name, lease_steps(plan)) == ("db_v2", {})
     plan = planned(first, replace(second, labels={**second.labels, **ended}))
-    assert tended(plan) == {"db_v1": ["RETIRE", "SHORTEN"]}
+    assert lease_steps(plan) == {"db_v1": ["RETIRE", "SHORTEN"]}

@@ -8,20 +8,20 @@ import pytest
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.outage import (
-    LONGEST_PAUSE,
-    SHORTEST_PAUSE,
-    kept_credential,
-    next_lookup,
+    MAX_LOOKUP_PAUSE,
+    MIN_LOOKUP_PAUSE,
+    credential_status_in_outage,
+    ids_retired_by,
+    next_lookup_at,
     renewals_in_outage,
-    retired_by,
-    versions_to_keep,
+    versions_to_keep_alive,
 )
-from bridge.model.cycle.actions import Annotate, Tend
+from bridge.model.cycle.actions import Annotate, CredentialStep
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown
 from bridge.model.versions.labels import RETIRING
@@ -49,11 +49,11 @@ def situation(view, *, used=True, memory=Memory()):
     services = [service_of("api", "db_v1")] if used else []
     role = RoleDocument(600.0, 3600.0)
     world = leased_world([generation_secret(1)], services, {"db_v1": view}, lives=role)
-    return world.swarm.mirrors[0], Context(DESIRED, world, memory, NOW)
+    return world.swarm.versions[0], Context(DESIRED, world, memory, NOW)
 
 
 def kept(swarm, instance="default", **more):
-    versions = versions_to_keep(LastRead(swarm=swarm, **more), instance)
+    versions = versions_to_keep_alive(LastRead(swarm=swarm, **more), instance)
     return {version.identity.version for version in versions}
 
 
@@ -66,8 +66,14 @@ def test_generations_in_use_and_the_newest_are_kept():
 
 def test_generations_that_a_service_may_yet_get_are_kept():
     """One has failed on another service, and the other awaits its turn behind it."""
-    suspect = {"vault-bridge.aside.id-api": Quarantine(By.SUSPECT, timestamp(NOW), "x").write()}
-    withdrawn = {"vault-bridge.aside": Quarantine(By.FAILURE, timestamp(NOW), "x").write()}
+    suspect = {
+        "vault-bridge.aside.id-api": Quarantine(
+            QuarantineCause.SUSPECT, timestamp(NOW), "x"
+        ).write()
+    }
+    withdrawn = {
+        "vault-bridge.aside": Quarantine(QuarantineCause.FAILURE, timestamp(NOW), "x").write()
+    }
     secrets = [
         generation_secret(1),
         generation_secret(2, good=False),
@@ -85,20 +91,25 @@ def test_retiring_generation_is_not_kept_even_if_a_service_has_it():
 def test_retirement_counts_from_its_decision():
     world = leased_world([generation_secret(1), generation_secret(2)], [service_of("api", "db_v2")])
     plan = plan_of(DESIRED, world)
-    assert retired_by(plan) == {"id-db_v1"}
-    newest = world.swarm.mirror_by_id["id-db_v2"]
-    mark = Annotate.on(newest, reason=Reason.RETIRING, why="", put={RETIRING: timestamp(NOW)})
-    assert not kept(world.swarm, retired=retired_by(replace(plan, chains=((mark,),))))
+    assert ids_retired_by(plan) == {"id-db_v1"}
+    newest = world.swarm.version_by_id["id-db_v2"]
+    mark = Annotate.for_version(
+        newest, reason=Reason.RETIRING, why="", put={RETIRING: timestamp(NOW)}
+    )
+    assert not kept(world.swarm, retired=ids_retired_by(replace(plan, chains=((mark,),))))
 
 
 @pytest.mark.parametrize(
     ("view", "steps"),
     [
         (seen(life(10, 590)), []),
-        (seen(DUE, TOKEN_DUE), [Tend.RENEW_CUSTODY, Tend.RENEW_LEASE]),
-        (seen(life(100, 10, granted=30.0, renewed=True), TOKEN_DUE), [Tend.RENEW_CUSTODY]),
-        (seen(life(100, 50, granted=120.0, renewed=True)), [Tend.RENEW_LEASE]),
-        (seen(DUE, custody(renewed=False)), [Tend.MAKE_PERMANENT]),
+        (seen(DUE, TOKEN_DUE), [CredentialStep.RENEW_CUSTODY, CredentialStep.RENEW_LEASE]),
+        (
+            seen(life(100, 10, granted=30.0, renewed=True), TOKEN_DUE),
+            [CredentialStep.RENEW_CUSTODY],
+        ),
+        (seen(life(100, 50, granted=120.0, renewed=True)), [CredentialStep.RENEW_LEASE]),
+        (seen(DUE, custody(renewed=False)), [CredentialStep.MAKE_PERMANENT]),
         (seen(Gone()), []),
         (seen(AWAY, AWAY), []),
     ],
@@ -121,15 +132,15 @@ def test_only_due_renewals_follow(view, steps):
     ids=["renewed", "renewals fail", "custody overdue", "vault away", "revoked"],
 )
 def test_deadline_is_the_maximum_expiry_only_while_renewals_work(view, memory, deadline):
-    assert kept_credential(*situation(view, memory=memory)).deadline == NOW + deadline
+    assert credential_status_in_outage(*situation(view, memory=memory)).deadline == NOW + deadline
 
 
 def test_unused_generation_sets_no_deadline():
-    assert kept_credential(*situation(seen(DUE), used=False)).deadline is None
+    assert credential_status_in_outage(*situation(seen(DUE), used=False)).deadline is None
 
 
 def test_next_lookup_comes_before_the_expiry():
-    assert NOW + 100 < next_lookup(*situation(seen(life(10, 590)))) <= NOW + 190
-    assert next_lookup(*situation(seen(life(520, 80)))) == NOW + 10
-    assert next_lookup(*situation(seen(AWAY, AWAY))) == NOW + SHORTEST_PAUSE
-    assert next_lookup(*situation(seen(Gone()))) == NOW + LONGEST_PAUSE
+    assert NOW + 100 < next_lookup_at(*situation(seen(life(10, 590)))) <= NOW + 190
+    assert next_lookup_at(*situation(seen(life(520, 80)))) == NOW + 10
+    assert next_lookup_at(*situation(seen(AWAY, AWAY))) == NOW + MIN_LOOKUP_PAUSE
+    assert next_lookup_at(*situation(seen(Gone()))) == NOW + MAX_LOOKUP_PAUSE

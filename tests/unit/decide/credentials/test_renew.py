@@ -8,22 +8,28 @@ from typing import Any
 
 import pytest
 
-from bridge.decide.credentials.renew import RENEW_AT
-from bridge.decide.credentials.revoke import OVERDUE, TRIED_AGAIN
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
+from bridge.decide.credentials.revoke import REVOCATION_OVERDUE_AFTER, VAULT_RETRY_PERIOD
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import DesiredSecret, Retain, Rollout
-from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService, Tend, TendGeneration
+from bridge.model.cycle.actions import (
+    Annotate,
+    CredentialStep,
+    RemoveSecret,
+    RollService,
+    TendGeneration,
+)
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.marks import By, RollRecord
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import QuarantineCause, RollRecord
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
-from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, RETIRING, ROLL
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, GOOD, RETIRING, REVOKE_AT_ONCE, ROLL
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -31,6 +37,7 @@ from tests.support.builders import (
     desired_of,
     document,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
@@ -39,7 +46,6 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
-    tended,
     wanted,
 )
 from tests.unit.decide.credentials.stage_scenes import GONE, quarantine_label, vanished_before
@@ -48,7 +54,7 @@ API = leased("api", grace=30.0, overlap_max=1000.0)
 AWAY = Unknown(Reason.VAULT_UNREACHABLE, "no answer")
 RETIRED = {RETIRING: timestamp(NOW - 5)}
 _NONE = document(0)
-ENDED_ALREADY = {**RETIRED, ENDED: timestamp(NOW - 1)}
+ENDED_ALREADY = {**RETIRED, EXPIRED_OR_REVOKED: timestamp(NOW - 1)}
 
 
 def plan_for(
@@ -72,13 +78,13 @@ def marked(plan: Plan, label: str = RETIRING) -> set[str]:
     names = {note.docker_name for note in actions_of(plan, Annotate) if label in note.put}
     if label == RETIRING:
         tended = actions_of(plan, TendGeneration)
-        names |= {action.docker_name for action in tended if action.step == Tend.RETIRE}
+        names |= {action.docker_name for action in tended if action.step == CredentialStep.RETIRE}
     return names
 
 
 def steps(plan: Plan) -> list[TendGeneration]:
     """Return the actions that shorten or revoke a lease or token."""
-    ends = (Tend.SHORTEN, Tend.REVOKE, Tend.RELEASE)
+    ends = (CredentialStep.SHORTEN, CredentialStep.REVOKE, CredentialStep.RELEASE)
     return [action for action in actions_of(plan, TendGeneration) if action.step in ends]
 
 
@@ -108,10 +114,10 @@ def test_swarm_may_roll_a_service_back_to_a_credential_that_has_a_successor() ->
 def test_a_lease_is_renewed_when_two_thirds_of_it_are_left(left: float, renewed: bool) -> None:
     views = {"db_v1": seen(life(600 - left, left), custody())}
     plan = plan_for([generation_secret(1)], [service_of("api", "db_v1")], views)
-    assert tended(plan) == ({"db_v1": ["RENEW_LEASE"]} if renewed else {})
+    assert lease_steps(plan) == ({"db_v1": ["RENEW_LEASE"]} if renewed else {})
     if not renewed:
         assert plan.wake_at is not None
-        assert NOW < plan.wake_at <= NOW + left - 600 * RENEW_AT
+        assert NOW < plan.wake_at <= NOW + left - 600 * RENEW_AT_TTL_SHARE
 
 
 def test_not_all_leases_are_renewed_at_one_time() -> None:
@@ -126,27 +132,27 @@ def test_a_lease_is_not_renewed_more_often_than_needed() -> None:
     """However little Vault grants."""
     short = seen(life(10.0, 0.4, granted=0.5, renewed=True), custody())
     plan = plan_for([generation_secret(1)], [service_of("api", "db_v1")], {"db_v1": short})
-    assert "RENEW_LEASE" not in tended(plan).get("db_v1", [])
+    assert "RENEW_LEASE" not in lease_steps(plan).get("db_v1", [])
 
 
 def test_lease_at_its_maximum_expiry_is_not_renewed() -> None:
     views = {"db_v1": seen(life(5900.0, 100.0, granted=100.0, renewed=True), custody())}
     plan = plan_for([generation_secret(1)], [service_of("api", "db_v1")], views)
-    assert "RENEW_LEASE" not in tended(plan).get("db_v1", [])
+    assert "RENEW_LEASE" not in lease_steps(plan).get("db_v1", [])
 
 
 def test_a_lease_is_renewed_though_it_was_given_less_than_its_role_gives() -> None:
     """The role may have been raised since; if the mount caps the lease, renewing does no harm."""
     views = {"db_v1": seen(life(1000.0, 40.0, granted=100.0, renewed=True), custody())}
     plan = plan_for([generation_secret(1)], [service_of("api", "db_v1")], views)
-    assert tended(plan) == {"db_v1": ["RENEW_LEASE"]}
+    assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"]}
 
 
 def test_both_leases_are_kept_while_services_are_between_them() -> None:
     views = {name: seen(life(500.0, 100.0), custody()) for name in ("db_v1", "db_v2")}
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     plan = plan_for(secrets, [service_of("api", "db_v1")], views)
-    assert tended(plan) == {"db_v1": ["RENEW_LEASE"], "db_v2": ["RENEW_LEASE"]}
+    assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"], "db_v2": ["RENEW_LEASE"]}
     retry_pauses = [action.patience for action in actions_of(plan, TendGeneration)]
     assert retry_pauses == [100.0 / 8] * 2
 
@@ -157,7 +163,7 @@ def test_requested_generation_is_not_reported_as_scheduled_for_later() -> None:
     secrets = [generation_secret(1, labels={GOOD: timestamp(NOW - 5)})]
     (later,) = plan_for(secrets, services).conditions[0].leases
     assert later.next_at is not None
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), to=1)
+    request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW), to=1)
     (now,) = plan_for(secrets, services, wishes={"db": request}).conditions[0].leases
     assert (now.next, now.next_at) == (later.next, None)
 
@@ -167,26 +173,26 @@ def test_a_periodic_custody_is_renewed_too() -> None:
     plan = plan_for(
         [generation_secret(1)], [service_of("api", "db_v1")], {"db_v1": seen(life(), token)}
     )
-    assert tended(plan) == {"db_v1": ["RENEW_CUSTODY"]}
+    assert lease_steps(plan) == {"db_v1": ["RENEW_CUSTODY"]}
 
 
 def test_a_provisional_custody_is_made_permanent_whatever_else_is_wanted() -> None:
     """Even if nothing will use it: it may be needed until it is marked as retiring."""
     views = {"db_v1": seen(life(), custody(renewed=False))}
     paused = plan_for([generation_secret(1)], [service_of("api", "db_v1")], views)
-    assert tended(paused) == {"db_v1": ["MAKE_PERMANENT"]}
+    assert lease_steps(paused) == {"db_v1": ["MAKE_PERMANENT"]}
 
 
 def test_retiring_lease_is_not_renewed() -> None:
     secrets = [generation_secret(1, labels=RETIRED), generation_secret(2)]
     views = {"db_v1": seen(life(590.0, 10.0), custody(renewed=False, period=20.0))}
-    assert not tended(plan_for(secrets, [ON_TWO], views))
+    assert not lease_steps(plan_for(secrets, [ON_TWO], views))
 
 
 @pytest.mark.parametrize("view", [seen(AWAY, AWAY), seen(life(590.0, 10.0), AWAY), GONE])
 def test_unconfirmed_lease_is_not_renewed_or_revoked(view: GenerationView) -> None:
     plan = plan_for([generation_secret(1)], [service_of("api", "db_v1")], {"db_v1": view})
-    assert not tended(plan)
+    assert not lease_steps(plan)
     assert not marked(plan)
 
 
@@ -194,11 +200,12 @@ def test_foreign_lease_is_never_touched() -> None:
     foreign = Unknown(Reason.FOREIGN_LEASE, "it is not ours", foreign=True)
     views = {"db_v1": seen(foreign, foreign)}
     used = plan_for(TWO, [ON_TWO, service_of("other", "db_v1")], views)
-    assert not tended(used)
+    assert not lease_steps(used)
     assert Reason.FOREIGN_LEASE in {hold.reason for hold in used.holds}
     plan = plan_for(TWO, [ON_TWO], views)
-    assert not tended(plan)
-    assert marked(plan, ENDED) == {"db_v1"}  # nothing uses it: its Docker secret may go
+    assert not lease_steps(plan)
+    # nothing uses it: its Docker secret may go
+    assert marked(plan, EXPIRED_OR_REVOKED) == {"db_v1"}
 
 
 # --- retiring (I4) -------------------------------------------------------------------------------
@@ -208,9 +215,12 @@ def test_an_unused_lease_is_marked_and_then_shortened_once_the_newer_one_is_good
     plan = plan_for(TWO, [ON_TWO])
     assert marked(plan) == {"db_v1"}
     [step] = steps(plan)
-    assert (step.step, step.docker_name, step.grace) == (Tend.SHORTEN, "db_v1", 30.0)
+    assert (step.step, step.docker_name, step.grace) == (CredentialStep.SHORTEN, "db_v1", 30.0)
     chain = next(c for c in plan.chains if step in c)
-    assert [getattr(action, "step", "") for action in chain] == [Tend.RETIRE, Tend.SHORTEN]
+    assert [getattr(action, "step", "") for action in chain] == [
+        CredentialStep.RETIRE,
+        CredentialStep.SHORTEN,
+    ]
 
 
 _OLD = service_of("old", "db_v1")
@@ -274,10 +284,12 @@ def test_tasks_on_lost_nodes_keep_a_lease_for_a_while(good: float, down: float, 
 
 
 def test_failed_generation_is_revoked_at_once_when_unused() -> None:
-    failed = generation_secret(2, good=False, labels=quarantine_label(By.FAILURE, "id-api"))
+    failed = generation_secret(
+        2, good=False, labels=quarantine_label(QuarantineCause.FAILURE, "id-api")
+    )
     secrets = [generation_secret(1), failed]
     plan = plan_for(secrets, [service_of("api", "db_v1")])
-    assert [(s.step, s.docker_name) for s in steps(plan)] == [(Tend.REVOKE, "db_v2")]
+    assert [(s.step, s.docker_name) for s in steps(plan)] == [(CredentialStep.REVOKE, "db_v2")]
     assert not steps(plan_for(secrets, [ON_TWO]))
 
 
@@ -289,23 +301,23 @@ def test_skipped_generation_is_retired() -> None:
 
 @pytest.mark.parametrize("how", ["now", "first"])
 def test_an_operator_may_want_no_grace(how: str) -> None:
-    secrets = [generation_secret(1, labels={AT_ONCE: how}), generation_secret(2)]
+    secrets = [generation_secret(1, labels={REVOKE_AT_ONCE: how}), generation_secret(2)]
     [step] = steps(plan_for(secrets, [ON_TWO]))
-    assert (step.step, step.even_used) == (Tend.REVOKE, how == "first")
+    assert (step.step, step.even_used) == (CredentialStep.REVOKE, how == "first")
 
 
 def test_revoke_first_revokes_a_credential_in_use() -> None:
     """``--revoke-first``, the sole exception of I4."""
     request = OperatorRequest(
-        do=Do.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True, first=True
+        do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True, first=True
     )
     services = [service_of("api", "db_v1")]
     first = plan_for([generation_secret(1)], services, wishes={"db": request})
     assert marked(first) == {"db_v1"}
-    assert marked(first, AT_ONCE) == {"db_v1"}
-    labels = {AT_ONCE: "first", RETIRING: request.at}
+    assert marked(first, REVOKE_AT_ONCE) == {"db_v1"}
+    labels = {REVOKE_AT_ONCE: "first", RETIRING: request.at}
     [step] = steps(plan_for([generation_secret(1, labels=labels)], services))
-    assert (step.step, step.even_used) == (Tend.REVOKE, True)
+    assert (step.step, step.even_used) == (CredentialStep.REVOKE, True)
 
 
 @pytest.mark.parametrize(
@@ -316,7 +328,10 @@ def test_revoke_first_revokes_a_credential_in_use() -> None:
             [service_of("worker", "db_v1"), service_of("api", "db_v2")],
         ),
         (
-            [generation_secret(1), generation_secret(2, labels=quarantine_label(By.OPERATOR))],
+            [
+                generation_secret(1),
+                generation_secret(2, labels=quarantine_label(QuarantineCause.OPERATOR)),
+            ],
             [service_of("api", "db_v1")],
         ),
         (
@@ -331,40 +346,46 @@ def test_revoke_first_retires_every_generation_up_to_the_request(
 ) -> None:
     """Nobody can tell which of them leaked; the newest need not be the one in use."""
     request = OperatorRequest(
-        do=Do.ROTATE, at=timestamp(NOW), why="", to=2, at_once=True, first=True
+        do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=2, at_once=True, first=True
     )
     plan = plan_for(secrets, services, wishes={"db": request})
     assert marked(plan) == {"db_v1", "db_v2"}
-    assert marked(plan, AT_ONCE) == {"db_v1", "db_v2"}
+    assert marked(plan, REVOKE_AT_ONCE) == {"db_v1", "db_v2"}
 
 
 def test_later_request_does_not_weaken_revoke_first() -> None:
     """The lease is still revoked although services use it."""
-    labels = {AT_ONCE: "first", RETIRING: timestamp(NOW)}
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True)
+    labels = {REVOKE_AT_ONCE: "first", RETIRING: timestamp(NOW)}
+    request = OperatorRequest(
+        do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True
+    )
     services = [service_of("api", "db_v1")]
     plan = plan_for([generation_secret(1, labels=labels)], services, wishes={"db": request})
-    assert not marked(plan, AT_ONCE)
+    assert not marked(plan, REVOKE_AT_ONCE)
     assert [step.even_used for step in steps(plan)] == [True]
 
 
 def test_rotate_now_does_not_revoke_a_credential_in_use() -> None:
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True)
+    request = OperatorRequest(
+        do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True
+    )
     services = [service_of("api", "db_v1")]
     plan = plan_for([generation_secret(1)], services, wishes={"db": request})
-    assert marked(plan, AT_ONCE) == {"db_v1"}
+    assert marked(plan, REVOKE_AT_ONCE) == {"db_v1"}
     assert not marked(plan)
-    labelled = generation_secret(1, labels={AT_ONCE: "now"})
+    labelled = generation_secret(1, labels={REVOKE_AT_ONCE: "now"})
     assert not steps(plan_for([labelled], services, wishes={"db": request}))
 
 
 @pytest.mark.parametrize("pending", [True, False])
 def test_operators_rollback_target_is_not_retired(pending: bool) -> None:
     """Nothing uses it between the request and the rollout."""
-    labels = {} if pending else quarantine_label(By.OPERATOR)
+    labels = {} if pending else quarantine_label(QuarantineCause.OPERATOR)
     secrets = [generation_secret(1), generation_secret(2, labels=labels)]
     requests = (
-        {"db": OperatorRequest(do=Do.ROLLBACK, at=timestamp(NOW), why="", to=1)} if pending else {}
+        {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(NOW), why="", to=1)}
+        if pending
+        else {}
     )
     plan = plan_for(secrets, [ON_TWO], wishes=requests)
     assert not marked(plan)
@@ -382,30 +403,30 @@ def retiring(view: GenerationView | None, **more: Any) -> Plan:
 
 def test_expiry_of_a_shortened_lease_is_awaited() -> None:
     plan = retiring(seen(life(100.0, 20.0)))
-    assert not tended(plan)
+    assert not lease_steps(plan)
     assert next_steps(plan)[0] == NOW + 20
     assert (plan.rolling, plan.moving) == (True, False)
 
 
 def test_retiring_lease_that_was_not_shortened_is_shortened_again() -> None:
     """The mark is written first; the action after it may have been lost (I10)."""
-    assert [step.step for step in steps(retiring(None))] == [Tend.SHORTEN]
+    assert [step.step for step in steps(retiring(None))] == [CredentialStep.SHORTEN]
 
 
 def test_custody_token_is_revoked_after_its_lease_and_before_the_ended_mark() -> None:
     plan = retiring(seen(Gone(), custody()))
-    assert [step.step for step in steps(plan)] == [Tend.RELEASE]
-    assert not marked(plan, ENDED)
+    assert [step.step for step in steps(plan)] == [CredentialStep.RELEASE]
+    assert not marked(plan, EXPIRED_OR_REVOKED)
     plan = retiring(GONE)
-    assert marked(plan, ENDED) == {"db_v1"}
-    assert not tended(plan)
+    assert marked(plan, EXPIRED_OR_REVOKED) == {"db_v1"}
+    assert not lease_steps(plan)
 
 
 @pytest.mark.parametrize(
     ("lease", "goes_on"),
     [
-        (life(1000.0, -OVERDUE - 1), True),
-        (life(1000.0, -TRIED_AGAIN - 1), False),
+        (life(1000.0, -REVOCATION_OVERDUE_AFTER - 1), True),
+        (life(1000.0, -VAULT_RETRY_PERIOD - 1), False),
         (life(1000.0, 20.0, failed="out of retries"), False),
     ],
 )
@@ -414,7 +435,7 @@ def test_lease_that_vault_cannot_revoke_is_reported_and_not_retried(
 ) -> None:
     """``sync`` waits for Vault's next few retries, but not for all of them."""
     plan = retiring(seen(lease))
-    assert not tended(plan)
+    assert not lease_steps(plan)
     assert Reason.REVOCATION_FAILED in {hold.reason for hold in plan.holds}
     assert plan.finished == (not goes_on)
 
@@ -422,22 +443,22 @@ def test_lease_that_vault_cannot_revoke_is_reported_and_not_retried(
 def test_generation_is_not_marked_ended_without_vaults_answer() -> None:
     for view in (seen(AWAY, AWAY), seen(Gone(), AWAY)):
         plan = retiring(view)
-        assert not tended(plan)
-        assert not marked(plan, ENDED)
+        assert not lease_steps(plan)
+        assert not marked(plan, EXPIRED_OR_REVOKED)
 
 
 def test_vanished_lease_is_cleared_up_only_once_replaced() -> None:
     memory = vanished_before("db_v1")
     gone = {"db_v1": seen(Gone(), custody())}
     used = plan_for([generation_secret(1)], [service_of("api", "db_v1")], gone, memory=memory)
-    assert not tended(used)
+    assert not lease_steps(used)
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     coming = plan_for(secrets, [ON_TWO], gone, memory=memory)
-    assert not tended(coming)
+    assert not lease_steps(coming)
     replaced = plan_for(TWO, [ON_TWO], gone, memory=memory)
-    assert tended(replaced) == {"db_v1": ["RELEASE"]}
+    assert lease_steps(replaced) == {"db_v1": ["RELEASE"]}
     expected = plan_for(TWO, [ON_TWO], {"db_v1": GONE}, memory=memory)
-    assert marked(expected, ENDED) == {"db_v1"}
+    assert marked(expected, EXPIRED_OR_REVOKED) == {"db_v1"}
 
 
 # --- Docker secrets ------------------------------------------------------------------------------
@@ -456,8 +477,8 @@ def test_unconfigured_secret_keeps_its_lease_until_forget() -> None:
     views = {"db_v1": seen(life(500.0, 100.0), custody())}
     other = wanted("key")
     plan = plan_for([generation_secret(1)], [], views, secret=other, lives={other.source: _NONE})
-    assert tended(plan) == {"db_v1": ["RENEW_LEASE"]}
-    forget = {"db": OperatorRequest(do=Do.FORGET, at=timestamp(NOW))}
+    assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"]}
+    forget = {"db": OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW))}
     plan = plan_for(
         [generation_secret(1)], [], views, secret=other, lives={other.source: _NONE}, wishes=forget
     )
@@ -496,14 +517,16 @@ def test_rollout_target_of_this_cycle_is_not_retired() -> None:
     """A service that was already unhealthy has just been rolled back, so nothing uses it yet."""
     secrets = [
         generation_secret(1),
-        generation_secret(2, good=False, labels=quarantine_label(By.SERVICE, "id-api")),
+        generation_secret(
+            2, good=False, labels=quarantine_label(QuarantineCause.SERVICE, "id-api")
+        ),
     ]
     services = [service_of("api", "db_v1"), service_of("next", "db_v1")]
     world = leased_world(secrets, services)
     plan = plan_of(desired_of(secrets=[leased("api", "next")]), world)
     (roll,) = actions_of(plan, RollService)
     assert (roll.service_name, roll.swaps[0].to_name) == ("next", "db_v2")
-    assert "db_v2" not in tended(plan)
+    assert "db_v2" not in lease_steps(plan)
 
 
 def test_refused_revocation_is_reported_with_vaults_message() -> None:
@@ -514,7 +537,7 @@ def test_refused_revocation_is_reported_with_vaults_message() -> None:
     (shorten,) = steps(plan_of(desired, world))
     for reason, reported in ((Reason.PERMISSION_DENIED, True), (Reason.VAULT_UNREACHABLE, False)):
         failed = Outcome(shorten, Result.FAILED, "1 error: permission denied", reason=reason)
-        memory = remember(desired, Memory(), world, [failed], NOW)
+        memory = next_memory(desired, Memory(), world, [failed], NOW)
         holds = plan_of(desired, world, memory, NOW + 0.5).holds
         failures = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED]
         assert bool(failures) == reported

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
@@ -22,20 +22,21 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.marks import By
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.stored.marks import QuarantineCause
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion, RoleDocument, Unknown
-from bridge.model.versions.labels import ENDED, RETIRING, TRIES, VANISHED
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING, TRIES, VANISHED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    LIVES,
     NOW,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     custody,
     desired_of,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
@@ -43,7 +44,6 @@ from tests.support.builders import (
     seen,
     service_of,
     shown,
-    tended,
 )
 from tests.unit.decide.credentials.stage_scenes import (
     API,
@@ -110,7 +110,7 @@ def test_write_to_rotate_on_requests_a_generation(written: float, due: bool) -> 
         [generation_secret(1)],
         "db_v1",
         secret=leased("api", rotate_on=GO),
-        lives={ROLE: LIVES, GO: trigger},
+        lives={ROLE: ROLE_TTLS, GO: trigger},
     )
     assert issued_by(plan) == ((2, Reason.ROTATION_DUE) if due else None)
 
@@ -213,7 +213,7 @@ def test_repeated_losses_lengthen_the_pause_to_three_minutes(earlier: int, pause
 def test_any_request_ends_the_pause_after_repeated_losses() -> None:
     assert issued_by(_lost_again(20, 10, **rotate(3))) == (4, Reason.ROTATION_ASKED)
     written = timestamp(NOW - 1)
-    lives = {ROLE: LIVES, GO: KvDocument(written, 1, {1: KvVersion(written)})}
+    lives = {ROLE: ROLE_TTLS, GO: KvDocument(written, 1, {1: KvVersion(written)})}
     plan = _lost_again(20, 10, secret=leased("api", rotate_on=GO), lives=lives)
     assert issued_by(plan) == (4, Reason.LEASE_VANISHED)
 
@@ -232,7 +232,7 @@ def test_repeated_losses_are_reported_after_their_replacement(
 
 def test_request_in_a_lockout_passes_a_closed_window() -> None:
     """The newest generation is good for others; the service failed on it and lost its own."""
-    stranded = quarantine_label(By.SERVICE, "id-api", ago=0)
+    stranded = quarantine_label(QuarantineCause.SERVICE, "id-api", ago=0)
     secrets = [generation_secret(1), generation_secret(2, labels=stranded)]
     world = leased_world(secrets, [service_of("api", "db_v1")], {"db_v1": GONE}, **rotate(2))
     desired = desired_of(secrets=[API], rollout=Rollout(windows=(Window.read("22:00-04:00"),)))
@@ -241,7 +241,7 @@ def test_request_in_a_lockout_passes_a_closed_window() -> None:
 
 
 def test_tries_in_a_lockout_are_at_most_three_minutes_apart() -> None:
-    labels = {TRIES: "9", **quarantine_label(By.SERVICE, "id-api", ago=0)}
+    labels = {TRIES: "9", **quarantine_label(QuarantineCause.SERVICE, "id-api", ago=0)}
     secrets = [generation_secret(1), generation_secret(10, good=False, labels=labels)]
     plan = plan_for(secrets, "db_v1", {"db_v1": GONE}, memory=vanished_before("db_v1"))
     (hold,) = (hold for hold in plan.holds if hold.reason == Reason.ROLL_FAILED and hold.until)
@@ -257,13 +257,13 @@ def test_a_new_request_ends_the_backoff_after_a_refusal_once() -> None:
     for world in (world_with(), world_with(**rotate(1))):
         (action,) = actions_of(plan_of(desired, world, memory), MintGeneration)
         refusal = Outcome(action, Result.FAILED, "no", reason=Reason.PERMISSION_DENIED)
-        memory = remember(desired, memory, world, [refusal], NOW)
+        memory = next_memory(desired, memory, world, [refusal], NOW)
         assert not issued_by(plan_of(desired, world, memory))
 
 
 def test_one_revocation_counts_once_although_it_is_replaced_twice() -> None:
     counted = timestamp(NOW - 100)
-    labels = {VANISHED: counted, **quarantine_label(By.OPERATOR)}
+    labels = {VANISHED: counted, **quarantine_label(QuarantineCause.OPERATOR)}
     secrets = [generation_secret(1), generation_secret(2, good=False, labels=labels)]
     plan = plan_for(secrets, "db_v1", {"db_v1": GONE}, memory=vanished_before("db_v1"))
     assert issued_by(plan) == (3, Reason.LEASE_VANISHED)
@@ -286,7 +286,7 @@ def test_leases_that_vanished_long_ago_do_not_count() -> None:
 def test_pause_after_a_failed_generation_grows(tries: int, pause: float) -> None:
     """I11."""
     for ago, due in ((pause - 1, False), (pause + 1, True)):
-        labels = {TRIES: str(tries), **quarantine_label(By.FAILURE, "id-api", ago=ago)}
+        labels = {TRIES: str(tries), **quarantine_label(QuarantineCause.FAILURE, "id-api", ago=ago)}
         secrets = [generation_secret(1), generation_secret(2, good=False, labels=labels)]
         plan = plan_for(secrets, "db_v1")
         assert issued_by(plan) == ((3, Reason.NEW_GENERATION) if due else None)
@@ -298,7 +298,7 @@ def test_pause_after_a_failed_generation_grows(tries: int, pause: float) -> None
 
 
 def test_tries_stop_after_three_failed_generations() -> None:
-    labels = {TRIES: "3", **quarantine_label(By.FAILURE, "id-api", ago=1e5)}
+    labels = {TRIES: "3", **quarantine_label(QuarantineCause.FAILURE, "id-api", ago=1e5)}
     secrets = [generation_secret(1), generation_secret(4, good=False, labels=labels)]
     plan = plan_for(secrets, "db_v1")
     assert not issued_by(plan)
@@ -306,20 +306,22 @@ def test_tries_stop_after_three_failed_generations() -> None:
     assert issued_by(plan_for(secrets, "db_v1", **rotate(4))) == (5, Reason.ROTATION_ASKED)
 
 
-@pytest.mark.parametrize("by", [By.SERVICE, By.FAILURE])
+@pytest.mark.parametrize("by", [QuarantineCause.SERVICE, QuarantineCause.FAILURE])
 @pytest.mark.parametrize("left", [1200.0, 600.0, 75.0])
-def test_three_more_are_tried_before_the_one_in_use_expires(by: By, left: float) -> None:
+def test_three_more_are_tried_before_the_one_in_use_expires(
+    by: QuarantineCause, left: float
+) -> None:
     for early, ago, due in ((5, 100, False), (-5, 100, True), (-5, 2, False)):
         labels = {TRIES: "3", **quarantine_label(by, "id-api", ago=ago)}
         secrets = [generation_secret(1), generation_secret(4, good=False, labels=labels)]
-        plan = plan_for(secrets, "db_v1", {"db_v1": old(LIVES.max_ttl - left - early)})
+        plan = plan_for(secrets, "db_v1", {"db_v1": old(ROLE_TTLS.max_ttl - left - early)})
         assert issued_by(plan) == ((5, Reason.NEW_GENERATION) if due else None)
 
 
 @pytest.mark.parametrize("good", [False, True])
 def test_a_service_that_is_locked_out_gets_one_try_for_each_timeout(good: bool) -> None:
     for ago, due in ((NOW % TIMEOUT, False), (NOW % TIMEOUT + 1, True)):
-        labels = {TRIES: "9", **quarantine_label(By.SERVICE, "id-api", ago=ago)}
+        labels = {TRIES: "9", **quarantine_label(QuarantineCause.SERVICE, "id-api", ago=ago)}
         secrets = [generation_secret(1), generation_secret(10, good=good, labels=labels)]
         plan = plan_for(secrets, "db_v1", {"db_v1": GONE}, memory=vanished_before("db_v1"))
         assert issued_by(plan) == ((11, Reason.NEW_GENERATION) if due else None)
@@ -327,27 +329,30 @@ def test_a_service_that_is_locked_out_gets_one_try_for_each_timeout(good: bool) 
 
 def test_no_more_than_two_unused_credentials_are_kept() -> None:
     """I14."""
-    left = [generation_secret(number, labels=quarantine_label(By.OPERATOR)) for number in (2, 3, 4)]
+    left = [
+        generation_secret(number, labels=quarantine_label(QuarantineCause.OPERATOR))
+        for number in (2, 3, 4)
+    ]
     for on, ending in (("db_v1", {"db_v2"}), ("db_v4", {"db_v2"})):
         plan = plan_for([generation_secret(1), *left], on)
         assert {action.docker_name for action in actions_of(plan, TendGeneration)} == ending
 
 
 def test_tries_go_on_where_only_suspects_are_left() -> None:
-    labels = {TRIES: "3", **quarantine_label(By.SUSPECT, "id-api", ago=1e5)}
+    labels = {TRIES: "3", **quarantine_label(QuarantineCause.SUSPECT, "id-api", ago=1e5)}
     secrets = [generation_secret(number, good=False, labels=labels) for number in (3, 4)]
     assert issued_by(plan_for(secrets, "db_v4")) == (5, Reason.NEW_GENERATION)
 
 
 def test_suspect_waits_for_its_trial_while_it_has_a_rollback_target() -> None:
-    labels = quarantine_label(By.SUSPECT, "id-api", ago=1e5)
+    labels = quarantine_label(QuarantineCause.SUSPECT, "id-api", ago=1e5)
     secrets = [generation_secret(1), generation_secret(2, good=False, labels=labels)]
     assert not issued_by(plan_for(secrets, "db_v2"))
 
 
 @pytest.mark.parametrize("more", [{}, rotate(2)])
 def test_suspect_without_a_rollback_target_is_replaced(more: dict[str, Any]) -> None:
-    labels = quarantine_label(By.SUSPECT, "id-api", ago=TIMEOUT + 1)
+    labels = quarantine_label(QuarantineCause.SUSPECT, "id-api", ago=TIMEOUT + 1)
     secrets = [generation_secret(1), generation_secret(2, good=False, labels=labels)]
     plan = plan_for(secrets, "db_v2", {"db_v1": GONE}, memory=vanished_before("db_v1"), **more)
     issued = issued_by(plan)
@@ -360,7 +365,7 @@ def test_suspect_without_a_rollback_target_is_replaced(more: dict[str, Any]) -> 
 
 def after_rollback(age: float = 100.0) -> list[DockerSecret]:
     """Return two generations of which an operator rolled the newer one back."""
-    labels = quarantine_label(By.OPERATOR)
+    labels = quarantine_label(QuarantineCause.OPERATOR)
     return [generation_secret(1, age=age), generation_secret(2, labels=labels)]
 
 
@@ -383,7 +388,7 @@ def test_lease_that_vanishes_after_a_rollback_is_replaced() -> None:
 def test_rollback_to_a_retired_generation_is_held_until_the_one_in_use_expires() -> None:
     secrets = [
         generation_secret(1, labels={RETIRING: timestamp(NOW)}),
-        generation_secret(2, labels=quarantine_label(By.OPERATOR)),
+        generation_secret(2, labels=quarantine_label(QuarantineCause.OPERATOR)),
     ]
     assert not issued_by(plan_for(secrets, "db_v2"))
     plan = plan_for(secrets, "db_v2", {"db_v2": old(4900.0)})
@@ -409,7 +414,7 @@ def test_custody_is_made_permanent_before_any_rollout() -> None:
     provisional = seen(life(), custody(renewed=False))
     plan = plan_for(TWO, "db_v1", {"db_v2": provisional})
     assert not rolled(plan)
-    assert tended(plan)["db_v2"] == ["MAKE_PERMANENT"]
+    assert lease_steps(plan)["db_v2"] == ["MAKE_PERMANENT"]
     assert Reason.CUSTODY_PROVISIONAL in held(plan)
 
 
@@ -429,14 +434,18 @@ def test_services_move_forward_only_to_a_confirmed_lease(view: GenerationView) -
 def test_services_are_rolled_back_while_vault_is_down() -> None:
     """The generation that they leave has failed."""
     away = Unknown(Reason.VAULT_UNREACHABLE, "no answer")
-    failed = generation_secret(2, good=False, labels=quarantine_label(By.FAILURE, "id-api"))
+    failed = generation_secret(
+        2, good=False, labels=quarantine_label(QuarantineCause.FAILURE, "id-api")
+    )
     views = {"db_v1": seen(away, away), "db_v2": seen(away, away)}
     assert rolled(plan_for([generation_secret(1), failed], "db_v2", views)) == ["db_v1"]
 
 
 def test_no_rollback_goes_to_a_missing_lease_whose_token_cannot_be_looked_up() -> None:
     denied = Unknown(Reason.PERMISSION_DENIED, "permission denied")
-    failed = generation_secret(2, good=False, labels=quarantine_label(By.FAILURE, "id-api"))
+    failed = generation_secret(
+        2, good=False, labels=quarantine_label(QuarantineCause.FAILURE, "id-api")
+    )
     secrets = [generation_secret(1), failed]
     assert rolled(plan_for(secrets, "db_v2", {"db_v1": seen(life(), denied)})) == ["db_v1"]
 
@@ -499,8 +508,10 @@ def refused(plan: Plan) -> str:
 
 
 def test_rollback_to_an_ended_credential_is_refused() -> None:
-    over = generation_secret(1, labels={RETIRING: timestamp(NOW - 60), ENDED: timestamp(NOW - 1)})
-    requests = {"db": OperatorRequest(do=Do.ROLLBACK, at="t", to=1)}
+    over = generation_secret(
+        1, labels={RETIRING: timestamp(NOW - 60), EXPIRED_OR_REVOKED: timestamp(NOW - 1)}
+    )
+    requests = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
     plan = plan_for([over, generation_secret(2)], "db_v2", wishes=requests)
     assert "CredentialEnded" in refused(plan)
     assert actions_of(plan, RollService) == []
@@ -511,7 +522,7 @@ def test_rollback_to_an_ended_credential_is_refused() -> None:
 
 
 def test_first_generation_is_issued_despite_a_rotate_request() -> None:
-    plan = plan_for([], wishes={"db": OperatorRequest(do=Do.ROTATE, at="t")})
+    plan = plan_for([], wishes={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t")})
     assert issued_by(plan) == (1, Reason.NEW_GENERATION)
     assert actions_of(plan, NoteState) == []
 
@@ -523,7 +534,7 @@ def test_generation_waits_for_a_window_unless_the_former_expires_first() -> None
     """Its rollout waits for the window too, and its lease would be spent waiting."""
     night = Window.read("22:00-04:00")
     rollout = Rollout(bake=2.0, timeout=TIMEOUT, windows=(night,))
-    due, ending = 4100.0, LIVES.max_ttl - 2 * TIMEOUT + 1
+    due, ending = 4100.0, ROLE_TTLS.max_ttl - 2 * TIMEOUT + 1
     plans = {}
     for age in (due, ending):
         secret = generation_secret(1, age=age)
@@ -548,7 +559,7 @@ def test_rotate_request_during_a_pause_is_reported_as_held() -> None:
     assert quiet.holds == ()
     (lease,) = quiet.conditions[0].leases
     assert (lease.next, lease.next_at) != ("a new credential is issued after the pause", None)
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=1, why="it leaked")}
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1, why="it leaked")}
     plan = plan_for([generation_secret(1)], "db_v1", pauses=paused, wishes=requests)
     (hold,) = plan.holds
     assert hold.reason == Reason.PAUSED

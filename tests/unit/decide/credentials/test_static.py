@@ -7,27 +7,27 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import (
     Content,
     Format,
 )
 from bridge.model.cycle.actions import (
     Annotate,
+    CredentialStep,
     MintGeneration,
     NoteState,
     RemoveSecret,
     RollService,
-    Tend,
     TendGeneration,
 )
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import END_NOW
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.leased import REVOKE_WITHOUT_GRACE
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
@@ -37,7 +37,7 @@ from bridge.model.versions.documents import (
     StaticRole,
     Unreadable,
 )
-from bridge.model.versions.labels import AT_ONCE, ENDED, PREFIX, RETIRING
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, PREFIX, RETIRING, REVOKE_AT_ONCE
 from bridge.report.next_step import next_step
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import NOW, actions_of, service_of, world_of
@@ -55,7 +55,7 @@ from tests.unit.decide.credentials.static_scenes import (
 from tests.unit.decide.versions.failing_scenes import API, DONE, ended
 
 
-def steps(plan: Plan) -> list[Tend]:
+def steps(plan: Plan) -> list[CredentialStep]:
     return [action.step for action in actions_of(plan, TendGeneration)]
 
 
@@ -72,7 +72,7 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
         observed,
         swarm=replace(
             observed.swarm,
-            wishes={"db": OperatorRequest(do=Do.ROTATE, at="t", why="it leaked", to=1)},
+            wishes={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", why="it leaked", to=1)},
         ),
     )
     (action,) = actions_of(planned(requested), MintGeneration)
@@ -81,12 +81,14 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
 
 
 @pytest.mark.parametrize(("on", "role"), [("db_v1", "b"), ("db_v2", "a")])
-@pytest.mark.parametrize("by", [By.OPERATOR, By.SUSPECT])
-def test_the_idle_role_is_next_where_the_newest_is_set_aside(by: By, on: str, role: str) -> None:
+@pytest.mark.parametrize("by", [QuarantineCause.OPERATOR, QuarantineCause.SUSPECT])
+def test_the_idle_role_is_next_where_the_newest_is_set_aside(
+    by: QuarantineCause, on: str, role: str
+) -> None:
     newest = password(2, "b", 100.0, good=False)
-    mark = {aside_label(): Quarantine(by, timestamp(NOW - 50), "").write()}
+    mark = {quarantine_label_name(): Quarantine(by, timestamp(NOW - 50), "").write()}
     secrets = password(1, "a", DAY), replace(newest, labels={**newest.labels, **mark})
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2)}
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2)}
     observed = world({"a": DAY, "b": 100.0}, *secrets, on=on, wishes=requests)
     assert issues(planned(observed)) == [(role, True, Reason.ROTATION_ASKED)]
 
@@ -94,7 +96,11 @@ def test_the_idle_role_is_next_where_the_newest_is_set_aside(by: By, on: str, ro
 def test_the_role_of_a_former_source_has_no_turn():
     """`api` is left on the pair's first role, which has failed; `web` still has the former role."""
     failed = password(2, "a", 100.0, good=False)
-    mark = {aside_label(): Quarantine(By.FAILURE, timestamp(NOW - 50), "").write()}
+    mark = {
+        quarantine_label_name(): Quarantine(
+            QuarantineCause.FAILURE, timestamp(NOW - 50), ""
+        ).write()
+    }
     secrets = password(1, "old", DAY, source="alone"), replace(failed, labels=failed.labels | mark)
     ages = {PAIR: {"a": 100.0, "b": DAY}, ALONE: {"old": DAY}}
     documents = {
@@ -102,7 +108,7 @@ def test_the_role_of_a_former_source_has_no_turn():
         for source, roles in ages.items()
     }
     services = [service_of("api", "db_v2"), service_of("web", "db_v1")]
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2)}
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2)}
     observed = world_of(documents, secrets, services, wishes=requests)
     assert issues(planned(observed)) == [("b", True, Reason.ROTATION_ASKED)]
 
@@ -126,7 +132,7 @@ def crashing_after_bake(*others: Service, period: float = YEAR) -> World:
 
 
 def quarantined(plan: Plan) -> list[str]:
-    return [n.docker_name for n in actions_of(plan, Annotate) if aside_label() in n.put]
+    return [n.docker_name for n in actions_of(plan, Annotate) if quarantine_label_name() in n.put]
 
 
 @pytest.mark.parametrize("due", [True, False])
@@ -171,21 +177,21 @@ def test_pair_is_rotated_well_before_vaults_own_rotation() -> None:
 def test_the_former_role_is_rotated_after_its_grace_once_nothing_uses_it() -> None:
     ages = {"a": DAY, "b": 100.0}
     old, new = password(1, "a", DAY), password(2, "b", 100.0)
-    assert steps(planned(world(ages, old, new, on="db_v2"))) == [Tend.RETIRE]
+    assert steps(planned(world(ages, old, new, on="db_v2"))) == [CredentialStep.RETIRE]
     assert steps(planned(world(ages, old, new, on="db_v1"))) == []  # it is still in use
     fresh = password(1, "a", DAY, retiring=timestamp(NOW - 10))
     assert steps(planned(world(ages, fresh, new, on="db_v2"))) == []  # the grace of 30 s
     marked = password(1, "a", DAY, retiring=timestamp(NOW - 31))
-    assert steps(planned(world(ages, marked, new, on="db_v2"))) == [Tend.ROTATE]
+    assert steps(planned(world(ages, marked, new, on="db_v2"))) == [CredentialStep.ROTATE]
     at_once = password(1, "a", DAY, retiring=timestamp(NOW), at_once="now")
-    assert steps(planned(world(ages, at_once, new, on="db_v2"))) == [Tend.ROTATE]
-    assert {RETIRING, AT_ONCE} == {"vault-bridge.retiring", "vault-bridge.at_once"}
+    assert steps(planned(world(ages, at_once, new, on="db_v2"))) == [CredentialStep.ROTATE]
+    assert {RETIRING, REVOKE_AT_ONCE} == {"vault-bridge.retiring", "vault-bridge.at_once"}
 
 
 def test_generation_is_marked_ended_after_its_role_is_rotated_and_then_removed() -> None:
     old = password(1, "a", DAY, retiring=timestamp(NOW - 31))
     plan = planned(world({"a": 1.0, "b": 100.0}, old, password(2, "b", 100.0), on="db_v2"))
-    assert [ENDED in note.put for note in actions_of(plan, Annotate)] == [True]
+    assert [EXPIRED_OR_REVOKED in note.put for note in actions_of(plan, Annotate)] == [True]
     assert steps(plan) == []
     over = password(1, "a", DAY, retiring=timestamp(NOW - 31), ended=timestamp(NOW))
     plan = planned(world({"a": 1.0, "b": 100.0}, over, password(2, "b", 100.0), on="db_v2"))
@@ -207,7 +213,7 @@ def test_single_role_is_rotated_while_in_use() -> None:
         {"a": DAY},
         old,
         on="db_v1",
-        wishes={"db": OperatorRequest(do=Do.ROTATE, at="t", why="", to=1)},
+        wishes={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", why="", to=1)},
     )
     assert issues(planned(observed, alone)) == [("a", True, Reason.ROTATION_ASKED)]
 
@@ -220,7 +226,7 @@ def test_read_older_than_the_generation_proves_nothing() -> None:
     plan = planned(old)
     assert plan.doubtful
     assert not [hold for hold in plan.holds if hold.reason == Reason.VERSION_WENT_BACK]
-    memory = remember(configured(), Memory(), old, (), NOW)
+    memory = next_memory(configured(), Memory(), old, (), NOW)
     later = replace(observed, vault=replace(observed.vault, as_of=NOW + 1))
     plan = decide(configured(), later, memory, NOW + 1)
     assert [h.reason for h in plan.holds if not h.waits] == [Reason.VERSION_WENT_BACK] * 2
@@ -297,7 +303,9 @@ def test_a_password_that_vault_has_set_answers_only_an_earlier_request(rotated_a
 
 
 def test_resync_of_a_static_password_is_refused() -> None:
-    request = OperatorRequest(do=Do.RESYNC, at="t", shape=Content(format=Format.JSON).shape)
+    request = OperatorRequest(
+        do=RequestCommand.RESYNC, at="t", shape=Content(format=Format.JSON).shape
+    )
     observed = world(
         {"a": DAY, "b": DAY}, password(1, "a", DAY), on="db_v1", wishes={"db": request}
     )
@@ -314,17 +322,23 @@ def test_a_password_that_a_renamed_secret_took_over_is_not_rotated_away(retiring
     taken = password(1, "a", DAY, name="ledger")
     desired = configured()
     desired = replace(desired, secrets=(replace(desired.secrets[0], name="ledger"),))
-    forget = {"db": OperatorRequest(do=Do.FORGET, at=timestamp(NOW))}
+    forget = {"db": OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW))}
     observed = world({"a": DAY, "b": DAY}, former, taken, on="ledger_v1", wishes=forget)
     plan = planned(observed, desired)
     assert steps(plan) == []
-    notes = [(note.docker_name, ENDED in note.put) for note in actions_of(plan, Annotate)]
+    notes = [
+        (note.docker_name, EXPIRED_OR_REVOKED in note.put) for note in actions_of(plan, Annotate)
+    ]
     assert notes == [("db_v1", True)]
 
 
 def test_a_split_pair_is_held_with_the_commands_that_join_it() -> None:
     newest = password(2, "b", DAY, good=False)
-    mark = {aside_label("id-api"): Quarantine(By.FAILURE, timestamp(NOW - DAY), "").write()}
+    mark = {
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.FAILURE, timestamp(NOW - DAY), ""
+        ).write()
+    }
     secrets = password(1, "a", 2 * DAY), replace(newest, labels={**newest.labels, **mark})
     observed = world({"a": 2 * DAY, "b": DAY}, *secrets)
     services = service_of("api", "db_v1"), service_of("web", "db_v2")
@@ -334,7 +348,11 @@ def test_a_split_pair_is_held_with_the_commands_that_join_it() -> None:
 
 
 def test_the_free_role_is_next_where_only_a_failed_generation_is_in_use() -> None:
-    mark = {aside_label("id-api"): Quarantine(By.SERVICE, timestamp(NOW - DAY), "").write()}
+    mark = {
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.SERVICE, timestamp(NOW - DAY), ""
+        ).write()
+    }
     made = password(1, "b", 3 * DAY, good=False), password(2, "a", 2 * DAY, good=False)
     secrets = (replace(secret, labels={**secret.labels, **mark}) for secret in made)
     observed = world({"a": 2 * DAY, "b": 3 * DAY}, *secrets, on="db_v1")
@@ -342,9 +360,9 @@ def test_the_free_role_is_next_where_only_a_failed_generation_is_in_use() -> Non
 
 
 def test_a_password_that_vault_had_set_before_answers_no_rotate():
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - 2), to=1, at_once=True)
+    request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - 2), to=1, at_once=True)
     ages, wishes = {"a": 50.0, "b": DAY}, {"db": request}
-    first = password(1, "a", DAY, **{AT_ONCE.removeprefix(PREFIX): END_NOW})
+    first = password(1, "a", DAY, **{REVOKE_AT_ONCE.removeprefix(PREFIX): REVOKE_WITHOUT_GRACE})
     (mirrored,) = actions_of(planned(world(ages, first, on="db_v1", wishes=wishes)), MintGeneration)
     assert not mirrored.rotate  # services are locked out, so they get Vault's password first
 
@@ -352,15 +370,15 @@ def test_a_password_that_vault_had_set_before_answers_no_rotate():
     second = replace(second, labels={**second.labels, **mirrored.labels})
     plan = planned(world(ages, second, on="db_v2", wishes=wishes))
     assert not actions_of(plan, NoteState)  # the request stays
-    assert [note.docker_name for note in actions_of(plan, Annotate) if AT_ONCE in note.put] == [
-        "db_v2"
-    ]
+    assert [
+        note.docker_name for note in actions_of(plan, Annotate) if REVOKE_AT_ONCE in note.put
+    ] == ["db_v2"]
     (rotated,) = actions_of(plan, MintGeneration)
     assert (rotated.role, rotated.rotate) == ("b", True)
 
     third = password(3, "b", 1.0, good=False)
     third = replace(third, labels={**third.labels, **rotated.labels})
-    second = replace(second, labels={**second.labels, AT_ONCE: END_NOW})
+    second = replace(second, labels={**second.labels, REVOKE_AT_ONCE: REVOKE_WITHOUT_GRACE})
     plan = planned(world({"a": 50.0, "b": 1.0}, second, third, on="db_v2", wishes=wishes))
     assert [note.reason for note in actions_of(plan, NoteState)] == [Reason.WISHED]
     assert not issues(plan)

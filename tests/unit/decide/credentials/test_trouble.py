@@ -18,21 +18,27 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.window import Window
-from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
+from bridge.model.cycle.actions import (
+    Annotate,
+    CredentialStep,
+    MintGeneration,
+    RollService,
+    TendGeneration,
+)
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Fate, GenerationView, Gone, lease_labels
-from bridge.model.stored.marks import By, Quarantine
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.stored.leased import GenerationView, Gone, LookupResult, lease_labels
+from bridge.model.stored.marks import Quarantine, QuarantineCause
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, RoleDocument
 from bridge.model.versions.labels import labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import NOW, desired_of, service_of, task_of
@@ -64,7 +70,7 @@ def generation(
 ) -> DockerSecret:
     """Return the Docker secret of a generation; its labels are given without their prefix."""
     issued_at = timestamp(NOW - 2 * DAY + version)
-    own = labels_of("default", name, Identity(role, ONE_LIFE, version, issued_at))
+    own = labels_of("default", name, Identity(role, ROLE_PATH_CREATED, version, issued_at))
     own |= lease_labels(f"{role.lease_prefix}{name}{version}", f"accessor-{name}{version}", "app")
     own |= {f"vault-bridge.{key}": value for group in labels for key, value in group.items()}
     return DockerSecret(f"id-{name}_v{version}", f"{name}_v{version}", NOW - 2 * DAY, own)
@@ -81,7 +87,7 @@ CUSTODY = Life(started=NOW - 2 * DAY, ends=NOW + 29 * DAY, granted=32 * DAY, ren
 def world(
     secrets: Iterable[DockerSecret],
     services: Iterable[Service] = (),
-    lives: Mapping[str, Fate] | None = None,
+    lives: Mapping[str, LookupResult] | None = None,
     *,
     tasks: Iterable[Task] | None = None,
     paths: Mapping[Any, Any] | None = None,
@@ -123,16 +129,20 @@ def issued(plan: Plan) -> list[str]:
 def renewed(plan: Plan) -> list[str]:
     """Return the generations whose lease is renewed."""
     all_actions = (action for action in actions(plan) if isinstance(action, TendGeneration))
-    return [action.docker_name for action in all_actions if action.step == Tend.RENEW_LEASE]
+    return [
+        action.docker_name for action in all_actions if action.step == CredentialStep.RENEW_LEASE
+    ]
 
 
 def retired(plan: Plan) -> list[str]:
     """Return the generations that are marked as retiring."""
     all_actions = (action for action in actions(plan) if isinstance(action, TendGeneration))
-    return [action.docker_name for action in all_actions if action.step == Tend.RETIRE]
+    return [action.docker_name for action in all_actions if action.step == CredentialStep.RETIRE]
 
 
-def quarantine_label(by: By, service_id: str = "", since: float = NOW - HOUR) -> dict[str, str]:
+def quarantine_label(
+    by: QuarantineCause, service_id: str = "", since: float = NOW - HOUR
+) -> dict[str, str]:
     """Return the label that sets a generation aside."""
     key = f"aside.{service_id}" if service_id else "aside"
     return {key: Quarantine(by, timestamp(since), "because").write()}
@@ -151,7 +161,9 @@ def test_revoke_first_issues_at_once_although_an_older_generation_is_valid() -> 
     """Its services have no valid credential, so no window delays the next."""
     secrets = [generation(1, GOOD), generation(2, GOOD, {"retiring": "t", "at_once": "first"})]
     api, late = service_of("api", "db_v2"), service_of("late", "db_v1")
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2, at_once=True, first=True)}
+    requests = {
+        "db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2, at_once=True, first=True)
+    }
     observed = world(secrets, [api, late], {"db_v2": Gone()}, wishes=requests)
     planned = decide(configured(leased("api", "late"), rollout=CLOSED), observed, Memory(), NOW)
     assert issued(planned) == ["db_v3"]
@@ -166,7 +178,7 @@ def test_retry_of_an_ended_generation_issues_another() -> None:
 
 # --- After an operator's rollback ----------------------------------------------------------------
 
-ROLLED_BACK = quarantine_label(By.OPERATOR)
+ROLLED_BACK = quarantine_label(QuarantineCause.OPERATOR)
 ENDS_SOON = alive(age=30 * DAY - 600, left=600)
 
 
@@ -189,7 +201,7 @@ def test_expiry_forces_a_new_generation_without_a_rollback_target() -> None:
 def test_after_a_rollback_an_operator_may_ask_for_a_new_generation() -> None:
     """The rolled-back generation stays valid, but does not keep the rotation open."""
     secrets = [generation(1, GOOD), generation(2, GOOD, ROLLED_BACK)]
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2)}
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2)}
     observed = world(secrets, [service_of("api", "db_v1")], wishes=requests)
     assert issued(decide(configured(leased("api")), observed, Memory(), NOW)) == ["db_v3"]
 
@@ -205,7 +217,7 @@ def test_after_a_rollback_no_rule_makes_a_new_generation() -> None:
 def test_rollback_target_is_not_retired_before_services_reach_it() -> None:
     """I4: the request, or the mark that it leaves, comes while nothing uses the target."""
     api = service_of("api", "db_v2")
-    requests = {"db": OperatorRequest(do=Do.ROLLBACK, at="t", to=1)}
+    requests = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
     requested = world([generation(1, GOOD), generation(2, GOOD)], [api], wishes=requests)
     assert retired(decide(configured(leased("api")), requested, Memory(), NOW)) == []
     marked = world([generation(1, GOOD), generation(2, GOOD, ROLLED_BACK)], [api])
@@ -219,7 +231,7 @@ def test_rollback_target_is_not_retired_before_services_reach_it() -> None:
 
 def test_failures_of_one_service_do_not_let_anothers_credential_expire() -> None:
     """I8: the healthy service is on the newest generation, which expires like any other."""
-    mark = quarantine_label(By.FAILURE, "id-ill")
+    mark = quarantine_label(QuarantineCause.FAILURE, "id-ill")
     secrets = [generation(1, GOOD), generation(4, {"tries": "3"}, mark)]
     services = [service_of("api", "db_v4"), service_of("ill", "db_v1")]
     observed = world(secrets, services, {"db_v4": ENDS_SOON})
@@ -230,7 +242,10 @@ def test_failures_of_one_service_do_not_let_anothers_credential_expire() -> None
 
 def test_unhealthy_service_on_a_good_generation_causes_no_new_one() -> None:
     """The failure counts against the service, and delays no scheduled rotation either."""
-    secrets = [generation(1, GOOD), generation(2, GOOD, quarantine_label(By.SERVICE, "id-ill"))]
+    secrets = [
+        generation(1, GOOD),
+        generation(2, GOOD, quarantine_label(QuarantineCause.SERVICE, "id-ill")),
+    ]
     services = [service_of("api", "db_v2"), service_of("ill", "db_v1")]
     observed = world(secrets, services)
     assert issued(decide(configured(leased("api", "ill")), observed, Memory(), NOW)) == []
@@ -239,7 +254,7 @@ def test_unhealthy_service_on_a_good_generation_causes_no_new_one() -> None:
 
 
 def test_the_pause_after_a_failure_ends_before_the_credential_in_use_does() -> None:
-    mark = quarantine_label(By.FAILURE, "id-api", NOW - 60)
+    mark = quarantine_label(QuarantineCause.FAILURE, "id-api", NOW - 60)
     secrets = [generation(1, GOOD), generation(2, {"tries": "2", "retiring": "t"}, mark)]
     life = alive(age=30 * DAY - 1140, left=1140)
     observed = world(secrets, [service_of("api", "db_v1")], {"db_v1": life})
@@ -269,7 +284,7 @@ def test_a_renewal_that_might_cut_a_lease_is_left_out() -> None:
 def test_pending_request_does_not_rewrite_its_marks() -> None:
     """While nothing can be issued, the generation in use keeps its earlier mark."""
     pauses = {"db": Pause("t", "not now")}
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=1, at_once=True)}
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1, at_once=True)}
     for how in ("now", "first"):
         secret = generation(1, GOOD, {"retiring": "t", "at_once": how})
         observed = world([secret], [service_of("api", "db_v1")], wishes=requests, pauses=pauses)

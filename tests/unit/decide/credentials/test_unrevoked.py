@@ -9,9 +9,9 @@ import pytest
 from bridge.errors import Exit
 from bridge.model.reasons import Reason
 from bridge.report.instance_holds import instance_holds_json
-from bridge.report.policy.kept import kept_rules
-from bridge.report.status.messages import words_of
-from bridge.report.vault_status.inventory import code_of
+from bridge.report.policy.kept import still_needed_rules
+from bridge.report.status.messages import message_and_step_lines
+from bridge.report.vault_status.inventory import row_exit_code
 from tests.unit.decide.credentials.revocation_site import DB, PATHS, Site, kv
 
 
@@ -43,7 +43,7 @@ def test_a_hold_of_the_instance_is_shown_beside_those_of_secrets():
     site = Site(DB, *PATHS)
     site.lose_paths()
     plan, reason = site.plan, Reason.MANY_MISSING
-    assert reason in next(words_of(plan.conditions[0], holds=plan.holds))
+    assert reason in next(message_and_step_lines(plan.conditions[0], holds=plan.holds))
     assert [hold["reason"] for hold in instance_holds_json(plan.holds)["holds"]] == [reason]
     assert site.rows()[""].reason == reason
 
@@ -67,14 +67,16 @@ def test_a_denied_revocation_of_a_removed_entry_is_reported(denied):
 
 def test_the_policy_keeps_the_rights_for_a_lease_until_it_is_revoked():
     site = Site(DB, *PATHS)
-    assert not kept_rules(site.desired, site.settings.vault, site.look())
+    assert not still_needed_rules(site.desired, site.settings.vault, site.look())
     site.remove_entry()
-    paths = {r.path for r in kept_rules(site.desired, site.settings.vault, site.look())["db_v1"]}
+    paths = {
+        r.path for r in still_needed_rules(site.desired, site.settings.vault, site.look())["db_v1"]
+    }
     assert {"sys/leases/renew", "sys/leases/revoke", "db/roles/db"} <= paths
     assert not [path for path in paths if "creds" in path or "create" in path]
     site.operator.forget("db", "")
     site.settle()
-    assert not kept_rules(site.desired, site.settings.vault, site.look())
+    assert not still_needed_rules(site.desired, site.settings.vault, site.look())
 
 
 def test_an_alias_that_keeps_a_forgotten_lease_is_named():
@@ -97,4 +99,6 @@ def test_the_leftover_alias_of_a_renamed_entry_is_named():
     for name in ("old", "new"):
         assert "docker secret rm old" in site.rows()[name].to_do
     site.remove_alias("old")
-    assert [(row.secret, code_of(row)) for row in site.rows().values()] == [("new", Exit.DONE)]
+    assert [(row.secret, row_exit_code(row)) for row in site.rows().values()] == [
+        ("new", Exit.DONE)
+    ]

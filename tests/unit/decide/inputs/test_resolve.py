@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.configuration.desired import AskedBy, Desired, FileFields, Grant
 from bridge.model.cycle.actions import CreateSecret, RollService
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.file_fields import asks_of
+from bridge.model.swarm.file_fields import secret_request_labels
 from bridge.model.swarm.service import Service
 from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
     actions_of,
     desired_of,
     document,
@@ -37,7 +37,7 @@ def asking(name: str, *docker_names: str, **asks: str) -> Service:
 
 
 def _world(*services: Service, current: int = 1) -> World:
-    return world_of(document(current), [secret_of(1, labels={GOOD: BORN})], services)
+    return world_of(document(current), [secret_of(1, labels={GOOD: PATH_CREATED})], services)
 
 
 def _desired(*services: str) -> Desired:
@@ -76,7 +76,7 @@ def test_service_without_a_grant_is_held_alone() -> None:
     assert [action.docker_name for action in actions_of(plan, CreateSecret)] == ["db_v2"]
     (hold,) = (hold for hold in plan.holds if hold.service == "evil")
     assert hold.reason == Reason.LABEL_NOT_ALLOWED
-    forecast = foresee(desired, world, plan, Memory(), NOW)
+    forecast = forecast_changes(desired, world, plan, Memory(), NOW)
     assert [change.service for change in forecast.changes if change.service] == ["api"]
     conditions = _services(desired, world)
     assert (conditions["evil"].state, conditions["api"].state) == (State.HELD, State.SYNCED)
@@ -105,7 +105,9 @@ def test_a_label_that_is_taken_away_removes_nothing() -> None:
     world = _world(service_of("shop_api", "db_v1"), current=2)
     desired = _desired()
     plan = plan_of(desired, world)
-    (roll,) = (c for c in foresee(desired, world, plan, Memory(), NOW).changes if c.service)
+    (roll,) = (
+        c for c in forecast_changes(desired, world, plan, Memory(), NOW).changes if c.service
+    )
     assert roll.moves[0].asked_by == AskedBy.REFERENCE
 
 
@@ -118,13 +120,13 @@ def test_label_for_an_unconfigured_secret_leaves_it_unmapped() -> None:
 
 def test_a_label_without_a_name_is_not_about_all_secrets() -> None:
     """As from `vault-bridge.${NAME}` in a stack file, where nothing has set NAME."""
-    labels = asks_of({"vault-bridge.": "", "vault-bridge.db": "", "else": ""})
+    labels = secret_request_labels({"vault-bridge.": "", "vault-bridge.db": "", "else": ""})
     world = _world(service_of("shop_api", "db_v1", asks=labels))
     plan = plan_of(_desired(), world)
     (hold,) = plan.holds
     assert (hold.reason, hold.service) == (Reason.LABEL_MISTAKEN, "shop_api")
     assert "the label vault-bridge. of shop_api" in hold.message
-    inferred = replace(world, vault=infer_vault(_desired(), world.swarm, NOW, plan.seen))
+    inferred = replace(world, vault=infer_vault_view(_desired(), world.swarm, NOW, plan.seen))
     assert _conditions(_desired(), inferred)["db"].state == State.SYNCED
 
 

@@ -7,29 +7,29 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.inputs.inferred import infer_vault, with_mirrored
+from bridge.decide.inputs.inferred import infer_vault_view, with_mirrored_tree_secrets
 from bridge.decide.inputs.resolve import resolve
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.configuration.desired import Desired, Grant, Tree
 from bridge.model.cycle.actions import CreateSecret, NoteState
 from bridge.model.cycle.conditions import Condition, Hold
-from bridge.model.cycle.leadership import write_seen
+from bridge.model.cycle.leadership import write_vault_errors
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import NOT_YET
+from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.labels import GOOD
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
     actions_of,
     desired_of,
     document,
@@ -79,7 +79,7 @@ def _version(path: str, version: int = 1) -> DockerSecret:
     return secret_of(version, name=name, path=KvPath("", "secret", f"apps/{path}"), labels=_GOOD)
 
 
-_GOOD = {GOOD: BORN}
+_GOOD = {GOOD: PATH_CREATED}
 
 
 def _created(plan: Plan) -> set[str]:
@@ -100,7 +100,7 @@ def test_only_requested_paths_are_mirrored() -> None:
     plan = plan_of(_desired(), world)
     assert _created(plan) == {"shop_b_c_v1"}
     assert [condition.name for condition in plan.conditions] == ["shop_b_c"]
-    changes = foresee(_desired(), world, plan, Memory(), NOW).changes
+    changes = forecast_changes(_desired(), world, plan, Memory(), NOW).changes
     assert [change.service for change in changes if change.service] == ["api"]
 
 
@@ -119,7 +119,7 @@ def test_a_service_that_refers_to_a_version_needs_it_without_a_label() -> None:
     assert "no service asks for it" in unneeded.message
 
 
-@pytest.mark.parametrize("seen", [(), DENIED, NOT_YET])
+@pytest.mark.parametrize("seen", [(), DENIED, NOT_READ_YET])
 def test_path_missing_from_the_listing_causes_no_removal_or_rollout(
     seen: tuple[str, ...] | Unreadable,
 ) -> None:
@@ -138,7 +138,7 @@ def test_a_label_waits_for_a_tree_that_cannot_be_listed() -> None:
     )
     assert (tree.secret, tree.reason) == ("shop_{path}", Reason.PERMISSION_DENIED)
     assert {label.reason, other.reason} == {Reason.PERMISSION_DENIED, Reason.LABEL_MISTAKEN}
-    plan = plan_of(_desired(), _world(NOT_YET, [_api("shop_a")]))
+    plan = plan_of(_desired(), _world(NOT_READ_YET, [_api("shop_a")]))
     assert all(hold.waits for hold in plan.holds)
     assert _condition(plan, "shop_a").state == State.ROLLING
 
@@ -191,7 +191,7 @@ def test_long_paths_do_not_swell_the_heartbeat_of_the_leader() -> None:
     plan = plan_of(_desired(), _world([f"a {'x' * 300}", f"b {'x' * 9999}", "é"]))
     assert [hold.reason for hold in plan.holds] == [Reason.NAME_CLASH] * 3
     assert len(plan.seen) == 2
-    assert len(write_seen(plan.seen)) < 2000
+    assert len(write_vault_errors(plan.seen)) < 2000
 
 
 def test_a_path_keeps_the_name_that_it_is_mirrored_under() -> None:
@@ -250,7 +250,7 @@ def test_the_swarm_alone_knows_what_is_mirrored_and_used() -> None:
     services = [_api("shop_a", "shop_new", "shop_n o", has=("shop_a_v1",))]
     world = _world(["a"], services, [_version("a"), _version("b")])
     vault_errors = {"shop_n o": Unreadable(Reason.NAME_CLASH, "not allowed")}
-    vault = infer_vault(_desired(), world.swarm, NOW, vault_errors)
+    vault = infer_vault_view(_desired(), world.swarm, NOW, vault_errors)
     plan = plan_of(_desired(), replace(world, vault=vault))
     assert {c.name: c.reason for c in plan.conditions} == {
         "shop_a": Reason.UP_TO_DATE,
@@ -258,11 +258,11 @@ def test_the_swarm_alone_knows_what_is_mirrored_and_used() -> None:
         "shop_n o": Reason.NAME_CLASH,
         "shop_new": Reason.LOOKING_AGAIN,
     }
-    mirrored = with_mirrored(_desired(), world.swarm)
+    mirrored = with_mirrored_tree_secrets(_desired(), world.swarm)
     assert [secret.name for secret in mirrored.secrets] == ["shop_a", "shop_b"]
 
 
-@pytest.mark.parametrize(("seen", "denied"), [(DENIED, ()), (NOT_YET, ()), ((), ("b/",))])
+@pytest.mark.parametrize(("seen", "denied"), [(DENIED, ()), (NOT_READ_YET, ()), ((), ("b/",))])
 def test_mirror_all_path_stays_needed_while_its_folder_is_unlisted(
     seen: tuple[str, ...] | Unreadable, denied: tuple[str, ...]
 ) -> None:
@@ -277,7 +277,7 @@ def test_mirror_all_path_stays_needed_while_its_folder_is_unlisted(
 def test_name_that_awaits_adoption_is_needed() -> None:
     """No service asks for it by label, or refers to a version of ours: it was made by hand."""
     world = _world(["a", "b"])
-    request = OperatorRequest(do=Do.ADOPT, at=BORN, why="")
+    request = OperatorRequest(do=RequestCommand.ADOPT, at=PATH_CREATED, why="")
     swarm = replace(world.swarm, wishes={"shop_b": request})
     secrets = resolve(_desired(), replace(world, swarm=swarm)).desired.secrets
     assert [secret.name for secret in secrets] == ["shop_b"]
@@ -306,7 +306,7 @@ def _previews(listed: Iterable[str] | Unreadable) -> World:
 def test_an_alias_alone_keeps_no_deleted_path_a_secret(mirror_all: bool) -> None:
     desired, world = _desired(replace(TREE, mirror_all=mirror_all)), _previews([])
     leaders = plan_of(desired, world)
-    inferred = replace(world, vault=infer_vault(desired, world.swarm, NOW, leaders.seen))
+    inferred = replace(world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.seen))
     for plan in (leaders, plan_of(desired, inferred)):
         assert [condition.reason for condition in plan.conditions] == [Reason.UNMAPPED] * 3
         assert not plan.holds
@@ -325,7 +325,10 @@ def test_an_alias_follows_a_path_that_may_exist(listed: str | Unreadable) -> Non
 
 @pytest.mark.parametrize(("age", "lapses"), [(0, False), (60, True)])
 def test_forget_lapses_if_a_later_listing_has_the_path(age: int, lapses: bool) -> None:
-    world, request = _previews("abc"), OperatorRequest(do=Do.FORGET, at=timestamp(NOW - age))
+    world, request = (
+        _previews("abc"),
+        OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW - age)),
+    )
     world = replace(world, swarm=replace(world.swarm, wishes={"shop_a": request}))
     notes = actions_of(plan_of(_desired(replace(TREE, mirror_all=True)), world), NoteState)
     assert [note.reason for note in notes] == [Reason.SUPERSEDED] * lapses

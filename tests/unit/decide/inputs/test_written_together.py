@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.inputs.written_together import other_paths
+from bridge.decide.inputs.written_together import related_paths_to_read
 from bridge.errors import VaultUnreachable
 from bridge.model.configuration.desired import (
     Content,
@@ -106,7 +106,9 @@ def test_the_read_waits_for_a_second_write_only_just_after_the_first(age, delay)
     paths.cycle()
     plan = paths.cycle()
     assert actions_of(plan, RollService)
-    others = other_paths(plan, Context(paths.desired, paths.former, paths.memory, paths.clock()))
+    others = related_paths_to_read(
+        plan, Context(paths.desired, paths.former, paths.memory, paths.clock())
+    )
     assert others.delay == pytest.approx(delay)
 
 

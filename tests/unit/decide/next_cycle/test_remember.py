@@ -5,15 +5,21 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Rollout
-from bridge.model.cycle.actions import CreateSecret, NoteState, RollService, Tend, TendGeneration
+from bridge.model.cycle.actions import (
+    CreateSecret,
+    CredentialStep,
+    NoteState,
+    RollService,
+    TendGeneration,
+)
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import GOOD, REFUSED, ROLL
 from tests.support.builders import (
@@ -21,7 +27,6 @@ from tests.support.builders import (
     actions_of,
     desired_of,
     document,
-    foreign,
     generation_secret,
     identity,
     leased,
@@ -32,6 +37,7 @@ from tests.support.builders import (
     seen,
     service_of,
     task_of,
+    unmanaged_secret,
     world_of,
 )
 
@@ -51,7 +57,7 @@ def _after_roll_of_a(result: Result, reason: Reason = Reason.TRYING_AGAIN) -> Me
     world = _two()
     (roll,) = [a for c in plan_of(TWO, world).chains for a in c if isinstance(a, RollService)]
     outcome = Outcome(roll, result, "no answer", reason=reason)
-    return remember(TWO, Memory(), world, [outcome], NOW)
+    return next_memory(TWO, Memory(), world, [outcome], NOW)
 
 
 def test_an_update_whose_answer_was_lost_keeps_its_place() -> None:
@@ -80,7 +86,7 @@ def test_a_value_that_may_not_be_read_is_held_with_its_reason() -> None:
     (create,) = [a for c in plan_of(TWO, world).chains for a in c if isinstance(a, CreateSecret)]
     for reason, finished in ((Reason.PERMISSION_DENIED, True), (Reason.VAULT_UNREACHABLE, False)):
         outcome = Outcome(create, Result.FAILED, "no", reason=reason)
-        memory = remember(TWO, Memory(), world, [outcome], NOW)
+        memory = next_memory(TWO, Memory(), world, [outcome], NOW)
         plan = decide(TWO, world, memory, NOW + 0.5)
         assert plan.holds[0].reason == reason
         assert plan.finished == finished
@@ -94,7 +100,9 @@ def test_label_write_in_backoff_keeps_sync_running() -> None:
     desired = desired_of("a", rollout=Rollout(bake=0.0))
     plan = plan_of(desired, world)
     (note,) = plan.chains[0]
-    memory = remember(desired, Memory(), world, [Outcome(note, Result.UNKNOWN, "no answer")], NOW)
+    memory = next_memory(
+        desired, Memory(), world, [Outcome(note, Result.UNKNOWN, "no answer")], NOW
+    )
     plan = decide(desired, world, memory, NOW + 0.5)
     assert not plan.chains
     assert not plan.finished
@@ -104,7 +112,7 @@ def test_fresh_update_is_awaited_before_the_engine_reports_it() -> None:
     """`UpdateStatus` is absent for some milliseconds, and a rollback may leave no record."""
     memory = _after_roll_of_a(Result.DONE)
     service = service_of("a", "db")
-    world = world_of(document(0), [foreign("db")], [service])
+    world = world_of(document(0), [unmanaged_secret("db")], [service])
     for second, finished in ((0.5, False), (5, True)):
         plan = decide(desired_of("a"), world, memory, NOW + second)
         assert not plan.chains
@@ -114,16 +122,18 @@ def test_fresh_update_is_awaited_before_the_engine_reports_it() -> None:
 def test_old_rolls_are_forgotten() -> None:
     memory = _after_roll_of_a(Result.DONE)
     assert memory.rolls
-    assert not remember(TWO, memory, _two(), (), NOW + 10_000).rolls
+    assert not next_memory(TWO, memory, _two(), (), NOW + 10_000).rolls
 
 
 def test_content_that_is_refused_is_kept_in_the_swarm_and_not_made_again() -> None:
     """A fresh process knows it then, without asking Vault for a value that it cannot use."""
     world = world_of(document(1), [], [service_of("a")])
     (create,) = actions_of(plan_of(TWO, world), CreateSecret)
-    verdict = Verdict(identity(1), create.content.shape, Reason.FIELD_MISSING, "no field password")
+    verdict = ContentVerdict(
+        identity(1), create.content.shape, Reason.FIELD_MISSING, "no field password"
+    )
     refused = Outcome(create, Result.REFUSED, "refused", verdict)
-    memory = remember(TWO, Memory(), world, [refused], NOW)
+    memory = next_memory(TWO, Memory(), world, [refused], NOW)
     plan = decide(TWO, world, memory, NOW + 1)
     (note,) = actions_of(plan, NoteState)
     assert note.put == {f"{REFUSED}db": verdict.write()}
@@ -143,10 +153,10 @@ def test_a_renewal_is_tried_again_well_before_the_lease_ends() -> None:
     world = leased_world([generation_secret(1)], [service_of("api", "db_v1")], {"db_v1": view})
     memory = Memory()
     (renewal,) = actions_of(decide(desired, world, memory, NOW), TendGeneration)
-    assert renewal.step == Tend.RENEW_LEASE
+    assert renewal.step == CredentialStep.RENEW_LEASE
     for _ in range(8):
         failed = Outcome(renewal, Result.FAILED, "no answer", reason=Reason.VAULT_UNREACHABLE)
-        memory = remember(desired, memory, world, [failed], NOW)
+        memory = next_memory(desired, memory, world, [failed], NOW)
     (backoff,) = memory.backoffs.values()
     assert (backoff.tries, backoff.until) == (8, NOW + 5.0)
 
@@ -158,10 +168,14 @@ def test_nodes_that_were_lost_are_known_until_a_rollback_is_judged() -> None:
     secrets = [good, secret_of(2, labels={f"{ROLL}id-a": opened})]
     rolled = service_of("a", "db_v2", update=UpdateState.UPDATING)
     lost = task_of(rolled, "db_v2", lost=True)
-    memory = remember(desired, Memory(), world_of(document(2), secrets, [rolled], [lost]), (), NOW)
+    memory = next_memory(
+        desired, Memory(), world_of(document(2), secrets, [rolled], [lost]), (), NOW
+    )
     assert memory.watches["id-a"].lost == {lost.id}
     rolled_back = service_of("a", "db_v1", update=UpdateState.ROLLBACK_COMPLETED)
-    judged = remember(desired, memory, world_of(document(2), secrets, [rolled_back]), (), NOW + 1)
+    judged = next_memory(
+        desired, memory, world_of(document(2), secrets, [rolled_back]), (), NOW + 1
+    )
     assert judged.watches["id-a"].lost == {lost.id}
     closed = world_of(document(2), [good, secret_of(2)], [rolled_back])
-    assert remember(desired, judged, closed, (), NOW + 2).watches == {}
+    assert next_memory(desired, judged, closed, (), NOW + 2).watches == {}

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.window import Window
@@ -17,8 +17,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.documents import RoleDocument, StaticDocument, StaticRole, Unreadable
 from bridge.model.versions.labels import GOOD, SHAPE
@@ -26,14 +26,15 @@ from bridge.report.status.exits import exit_code
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import (
-    BORN,
-    LIVES,
     NOW,
+    PATH_CREATED,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     desired_of,
     document,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     life,
@@ -41,7 +42,6 @@ from tests.support.builders import (
     secret_of,
     seen,
     service_of,
-    tended,
     wanted,
     world_of,
 )
@@ -52,7 +52,7 @@ PAIR = StaticRoles("", "database", ("a", "b"))
 
 
 def _forecast(desired: Desired, world: World) -> Forecast:
-    return foresee(desired, world, plan_of(desired, world), Memory(), NOW)
+    return forecast_changes(desired, world, plan_of(desired, world), Memory(), NOW)
 
 
 def _lines(forecast: Forecast) -> list[str]:
@@ -60,13 +60,15 @@ def _lines(forecast: Forecast) -> list[str]:
 
 
 def _api() -> World:
-    return world_of(document(2), [secret_of(1, labels={GOOD: BORN})], [service_of("api", "db_v1")])
+    return world_of(
+        document(2), [secret_of(1, labels={GOOD: PATH_CREATED})], [service_of("api", "db_v1")]
+    )
 
 
 def _duration(count: int, rollout: Rollout, **service: Any) -> float:
     names = [f"s{number}" for number in range(count)]
     services = [service_of(name, "db_v1", monitor=5.0, **service) for name in names]
-    world = world_of(document(2), [secret_of(1, labels={GOOD: BORN})], services)
+    world = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED})], services)
     return _forecast(desired_of(*names, rollout=rollout), world).duration
 
 
@@ -104,7 +106,7 @@ def test_an_update_takes_as_long_as_the_latest_or_is_guessed(
 
 def test_the_rolls_that_follow_a_creation_are_changes() -> None:
     services = [service_of(name, "db_v1") for name in ("api", "worker")]
-    world = world_of(document(2), [secret_of(1, labels={GOOD: BORN})], services)
+    world = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED})], services)
     forecast = _forecast(desired_of("api", "worker"), world)
     assert _lines(forecast) == [
         "create db_v2: version 2 of secret/apps/db",
@@ -133,7 +135,7 @@ def test_a_first_plan_makes_the_state_config_and_adds_the_first_reference() -> N
 
 
 def test_services_that_wait_for_their_turn_are_changes_and_one_has_its_turn_now() -> None:
-    secrets = [secret_of(1, labels={GOOD: BORN}), secret_of(2)]
+    secrets = [secret_of(1, labels={GOOD: PATH_CREATED}), secret_of(2)]
     world = world_of(document(2), secrets, [service_of(n, "db_v1") for n in ("a", "b", "c")])
     forecast = _forecast(desired_of("a", "b", "c"), world)
     assert [(c.name, c.now) for c in forecast.changes] == [("a", True), ("b", False), ("c", False)]
@@ -143,7 +145,7 @@ def test_services_that_wait_for_their_turn_are_changes_and_one_has_its_turn_now(
 def test_future_hold_is_forecast() -> None:
     """With a pause or a closed window, the version is mirrored and no rollout is promised."""
     world = _api()
-    paused = replace(world, swarm=replace(world.swarm, pauses={"": Pause(BORN, "freeze")}))
+    paused = replace(world, swarm=replace(world.swarm, pauses={"": Pause(PATH_CREATED, "freeze")}))
     forecast = _forecast(desired_of("api"), paused)
     assert [c.kind for c in forecast.changes] == [ChangeKind.CREATE]
     assert [(h.service, h.reason) for h in forecast.holds] == [("api", Reason.PAUSED)]
@@ -163,13 +165,13 @@ def test_marks_and_renewals_are_no_changes() -> None:
     due = {"db_v1": seen(life(500.0, 100.0))}
     world = leased_world([generation_secret(1)], [service_of("api", "db_v1")], due)
     desired = desired_of(secrets=[leased("api")])
-    assert tended(plan_of(desired, world)) == {"db_v1": ["RENEW_LEASE"]}
+    assert lease_steps(plan_of(desired, world)) == {"db_v1": ["RENEW_LEASE"]}
     assert _forecast(desired, world).changes == ()
 
 
 def test_a_new_generation_of_a_lease_is_rolled_too() -> None:
     forecast = _forecast(
-        desired_of(secrets=[leased("api")]), leased_world((), [service_of("api")], lives=LIVES)
+        desired_of(secrets=[leased("api")]), leased_world((), [service_of("api")], lives=ROLE_TTLS)
     )
     assert _lines(forecast) == [
         f"create db_v1: a new credential of {ROLE}",
@@ -193,17 +195,19 @@ def test_a_password_of_a_static_role_is_rolled_too() -> None:
 
 
 def test_a_version_that_is_no_longer_needed_is_removed() -> None:
-    secrets = [secret_of(n, labels={GOOD: BORN}) for n in (1, 2, 3)]
+    secrets = [secret_of(n, labels={GOOD: PATH_CREATED}) for n in (1, 2, 3)]
     world = world_of(document(3), secrets, [service_of("api", "db_v3")])
     assert _lines(_forecast(desired_of("api"), world))[0].startswith("remove db_v1: ")
 
 
 def test_failed_service_is_reported() -> None:
     """A failure is neither a change nor a hold, and nobody may take the plan for a clean one."""
-    mark = Quarantine(By.FAILURE, BORN, "task api.1 exited with code 1").write()
+    mark = Quarantine(
+        QuarantineCause.FAILURE, PATH_CREATED, "task api.1 exited with code 1"
+    ).write()
     secrets = [
-        secret_of(1, labels={GOOD: BORN}),
-        secret_of(2, labels={aside_label("id-api"): mark}),
+        secret_of(1, labels={GOOD: PATH_CREATED}),
+        secret_of(2, labels={quarantine_label_name("id-api"): mark}),
     ]
     world = world_of(document(2), secrets, [service_of("api", "db_v1")])
     forecast = _forecast(desired_of("api"), world)
@@ -215,7 +219,7 @@ def test_failed_service_is_reported() -> None:
 
 
 def test_unconfigured_secret_is_not_up_to_date() -> None:
-    world = world_of(document(1), [secret_of(1, name="old", labels={GOOD: BORN})], ())
+    world = world_of(document(1), [secret_of(1, name="old", labels={GOOD: PATH_CREATED})], ())
     forecast = _forecast(desired_of("api"), world)
     assert [(n.secret, n.reason) for n in forecast.notices] == [("old", Reason.UNMAPPED)]
 
@@ -224,16 +228,20 @@ def test_unconfigured_secret_is_not_up_to_date() -> None:
 
 KEY = KvPath("", "secret", "apps/key")
 TWO = desired_of(secrets=[wanted("db", "api"), wanted("key", "api", path=KEY)])
-SUSPECT = {aside_label("id-api"): Quarantine(By.SUSPECT, BORN, "it fails").write()}
+SUSPECT = {
+    quarantine_label_name("id-api"): Quarantine(
+        QuarantineCause.SUSPECT, PATH_CREATED, "it fails"
+    ).write()
+}
 
 
-def _requests(do: Do, *names: str) -> dict[str, OperatorRequest]:
-    return {name: OperatorRequest(do=do, at=BORN) for name in names}
+def _requests(do: RequestCommand, *names: str) -> dict[str, OperatorRequest]:
+    return {name: OperatorRequest(do=do, at=PATH_CREATED) for name in names}
 
 
 def _two(db: dict[str, str], key: dict[str, str], requests: dict[str, OperatorRequest]) -> World:
     """Return a world in which the service is on the first versions of two secrets."""
-    good = {GOOD: BORN}
+    good = {GOOD: PATH_CREATED}
     secrets = [secret_of(1, labels=good), secret_of(2, labels=db)]
     secrets += [secret_of(n, name="key", path=KEY, labels=x) for n, x in ((1, good), (2, key))]
     documents = {wanted("db").source: document(2), KEY: document(2)}
@@ -249,13 +257,16 @@ def _named_pairs(forecast: Forecast) -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize(
     ("do", "place", "by"),
-    [(Do.RESUME, "", By.OPERATOR), (Do.RETRY, "id-api", By.FAILURE)],
+    [
+        (RequestCommand.RESUME, "", QuarantineCause.OPERATOR),
+        (RequestCommand.RETRY, "id-api", QuarantineCause.FAILURE),
+    ],
 )
 def test_version_released_by_a_command_is_rolled_out_and_not_held(
-    do: Do, place: str, by: By
+    do: RequestCommand, place: str, by: QuarantineCause
 ) -> None:
-    quarantine = {aside_label(place): Quarantine(by, BORN, "it was bad").write()}
-    world = _two(quarantine, {GOOD: BORN}, _requests(do, "db"))
+    quarantine = {quarantine_label_name(place): Quarantine(by, PATH_CREATED, "it was bad").write()}
+    world = _two(quarantine, {GOOD: PATH_CREATED}, _requests(do, "db"))
     forecast = _forecast(TWO, world)
     assert _lines(forecast) == ["roll api: db_v1 -> db_v2, key_v1 -> key_v2"]
     assert _named_pairs(forecast) == [("db", "api"), ("key", "api")]
@@ -264,10 +275,10 @@ def test_version_released_by_a_command_is_rolled_out_and_not_held(
 
 
 def test_retried_versions_share_an_update_and_precede_a_suspect() -> None:
-    forecast = _forecast(TWO, _two(SUSPECT, SUSPECT, _requests(Do.RETRY, "db", "key")))
+    forecast = _forecast(TWO, _two(SUSPECT, SUSPECT, _requests(RequestCommand.RETRY, "db", "key")))
     assert _lines(forecast) == ["roll api: db_v1 -> db_v2, key_v1 -> key_v2"]
     assert _named_pairs(forecast) == [("db", "api"), ("key", "api")]
-    world = _two(SUSPECT, SUSPECT, _requests(Do.RETRY, "db"))
+    world = _two(SUSPECT, SUSPECT, _requests(RequestCommand.RETRY, "db"))
     assert not actions_of(plan_of(TWO, world), RollService)
     forecast = _forecast(TWO, world)
     assert _lines(forecast) == ["roll api: db_v1 -> db_v2"]
@@ -278,7 +289,11 @@ def test_retried_versions_share_an_update_and_precede_a_suspect() -> None:
 def test_the_rolls_that_follow_rotate_are_changes_and_nothing_is_under_way(
     *, at_once: bool, first: bool
 ) -> None:
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at=BORN, to=1, at_once=at_once, first=first)}
+    requests = {
+        "db": OperatorRequest(
+            do=RequestCommand.ROTATE, at=PATH_CREATED, to=1, at_once=at_once, first=first
+        )
+    }
     world = leased_world([generation_secret(1)], [service_of("api", "db_v1")], wishes=requests)
     forecast = _forecast(desired_of(secrets=[leased("api")]), world)
     assert _lines(forecast) == [
@@ -291,8 +306,10 @@ def test_the_rolls_that_follow_rotate_are_changes_and_nothing_is_under_way(
 
 def test_the_rolls_that_follow_resync_are_changes() -> None:
     secret = wanted("db", "api")
-    current = secret_of(2, labels={GOOD: BORN, SHAPE: "another"})
-    requests = {"db": OperatorRequest(do=Do.RESYNC, at=BORN, shape=secret.content.shape)}
+    current = secret_of(2, labels={GOOD: PATH_CREATED, SHAPE: "another"})
+    requests = {
+        "db": OperatorRequest(do=RequestCommand.RESYNC, at=PATH_CREATED, shape=secret.content.shape)
+    }
     world = world_of(document(2), [current], [service_of("api", "db_v2")], wishes=requests)
     forecast = _forecast(desired_of(secrets=[secret]), world)
     assert [c.kind for c in forecast.changes] == [ChangeKind.CREATE, ChangeKind.ROLL]
@@ -300,7 +317,7 @@ def test_the_rolls_that_follow_resync_are_changes() -> None:
 
 
 def test_a_command_that_is_refused_is_held() -> None:
-    world = _two({}, {}, {"db": OperatorRequest(do=Do.ROLLBACK, at=BORN, to=7)})
+    world = _two({}, {}, {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=PATH_CREATED, to=7)})
     forecast = _forecast(TWO, world)
     assert [(h.secret, h.reason) for h in forecast.holds] == [("db", Reason.WISH_REFUSED)]
 
@@ -314,7 +331,7 @@ def test_missing_path_is_listed_as_held_and_not_as_waiting() -> None:
     first = plan_of(desired_of("api"), world)
     hold = Hold(secret="db", reason=Reason.PATH_MISSING, message=gone.message)
     with_hold = replace(first, holds=(hold,))
-    forecast = foresee(desired_of("api"), world, with_hold, Memory(), NOW)
+    forecast = forecast_changes(desired_of("api"), world, with_hold, Memory(), NOW)
     assert [hold.reason for hold in forecast.holds] == [Reason.PATH_MISSING]
     assert forecast.waiting == ()
 

@@ -6,32 +6,32 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.preview.forecast import foresee
-from bridge.decide.preview.only_planned import as_reviewed, only_planned
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.preview.forecast import forecast_changes
+from bridge.decide.preview.only_planned import only_reviewed_changes, without_unreviewed_versions
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import (
     Annotate,
+    CredentialStep,
     MintGeneration,
     NoteState,
     RemoveSecret,
     RollService,
-    Tend,
     TendGeneration,
     WakeUpdater,
 )
 from bridge.model.cycle.changes import ChangeKind
-from bridge.model.cycle.leadership import read_seen, write_seen
+from bridge.model.cycle.leadership import read_vault_errors, write_vault_errors
 from bridge.model.cycle.memory import Memory
-from bridge.model.cycle.plan_file import PlanFile, Planned
+from bridge.model.cycle.plan_file import PlanFile, PlannedChange
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
     ROLE,
     actions_of,
     desired_of,
@@ -47,13 +47,15 @@ from tests.support.builders import (
 
 DESIRED = desired_of("api", "worker")
 SERVICES = [service_of(name, "db_v1") for name in ("api", "worker")]
-BEFORE = world_of(document(2), [secret_of(1, labels={GOOD: BORN})], SERVICES)
-MIRRORED = world_of(document(2), [secret_of(1, labels={GOOD: BORN}), secret_of(2)], SERVICES)
+BEFORE = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED})], SERVICES)
+MIRRORED = world_of(
+    document(2), [secret_of(1, labels={GOOD: PATH_CREATED}), secret_of(2)], SERVICES
+)
 
 
 def _file(world: World) -> PlanFile:
-    forecast = foresee(DESIRED, world, plan_of(DESIRED, world), Memory(), NOW)
-    file = PlanFile.of(DESIRED.instance, DESIRED.digest, BORN, forecast.changes)
+    forecast = forecast_changes(DESIRED, world, plan_of(DESIRED, world), Memory(), NOW)
+    file = PlanFile.of(DESIRED.instance, DESIRED.digest, PATH_CREATED, forecast.changes)
     assert PlanFile.read(file.write()) == file
     return file
 
@@ -63,9 +65,9 @@ FILE = _file(BEFORE)
 
 def test_reviewed_changes_go_on_with_their_records_and_marks() -> None:
     plan = plan_of(DESIRED, BEFORE)
-    assert only_planned(plan, BEFORE.swarm, FILE, ()) == plan
+    assert only_reviewed_changes(plan, BEFORE.swarm, FILE, ()) == plan
     plan = plan_of(DESIRED, MIRRORED)
-    assert only_planned(plan, MIRRORED.swarm, FILE, ()) == plan
+    assert only_reviewed_changes(plan, MIRRORED.swarm, FILE, ()) == plan
     assert actions_of(plan, RollService)
     assert actions_of(plan, Annotate)
 
@@ -74,7 +76,7 @@ def test_a_service_that_was_updated_since_is_held_with_its_record() -> None:
     touched = world_of(
         document(2), MIRRORED.swarm.secrets, [replace(SERVICES[0], index=11), SERVICES[1]]
     )
-    plan = only_planned(plan_of(DESIRED, touched), touched.swarm, FILE, ())
+    plan = only_reviewed_changes(plan_of(DESIRED, touched), touched.swarm, FILE, ())
     assert actions_of(plan, RollService) == []
     assert actions_of(plan, Annotate) == []
     (hold,) = [hold for hold in plan.holds if hold.reason == Reason.NOT_IN_PLAN]
@@ -82,27 +84,29 @@ def test_a_service_that_was_updated_since_is_held_with_its_record() -> None:
     (condition,) = plan.conditions
     assert condition.services[0].state == State.HELD
     # Once the roll of the plan has begun, its index has changed by that.
-    begun = only_planned(plan_of(DESIRED, touched), touched.swarm, FILE, {"id-api"})
+    begun = only_reviewed_changes(plan_of(DESIRED, touched), touched.swarm, FILE, {"id-api"})
     assert actions_of(begun, RollService)
 
 
 def test_version_written_since_the_review_is_hidden() -> None:
     newer = replace(MIRRORED, vault=world_of(document(3)).vault)
     plan = plan_of(DESIRED, newer)
-    shown = as_reviewed(newer, plan, FILE)
-    plan = only_planned(plan_of(DESIRED, shown), shown.swarm, FILE, ())
+    shown = without_unreviewed_versions(newer, plan, FILE)
+    plan = only_reviewed_changes(plan_of(DESIRED, shown), shown.swarm, FILE, ())
     assert [a.to_name for r in actions_of(plan, RollService) for a in r.swaps] == ["db_v2"]
     assert plan.conditions[0].reason == Reason.NOT_IN_PLAN
     assert plan.conditions[0].vault_version == 3
-    vault = infer_vault(DESIRED, newer.swarm, NOW, read_seen(write_seen(plan.seen)))
+    vault = infer_vault_view(
+        DESIRED, newer.swarm, NOW, read_vault_errors(write_vault_errors(plan.seen))
+    )
     in_status = plan_of(DESIRED, World(vault, newer.swarm)).conditions[0]  # to `status` meanwhile
     assert (in_status.reason, in_status.vault_version) == (Reason.NOT_IN_PLAN, 3)
-    assert as_reviewed(MIRRORED, plan_of(DESIRED, MIRRORED), FILE) is MIRRORED
+    assert without_unreviewed_versions(MIRRORED, plan_of(DESIRED, MIRRORED), FILE) is MIRRORED
 
 
 def test_plan_finishes_although_unreviewed_changes_are_due() -> None:
     empty = replace(FILE, changes=())
-    plan = only_planned(plan_of(DESIRED, BEFORE), BEFORE.swarm, empty, ())
+    plan = only_reviewed_changes(plan_of(DESIRED, BEFORE), BEFORE.swarm, empty, ())
     assert actions_of(plan, NoteState) == []
     assert plan.finished
     assert [hold.reason for hold in plan.holds] == [Reason.NOT_IN_PLAN]
@@ -138,7 +142,7 @@ def test_differences_about_a_service_are_named(change: dict[str, object], expect
 
 
 def test_removal_that_became_due_is_no_difference() -> None:
-    removal = Planned(kind=ChangeKind.REMOVE, name="db_v0", id="id-db_v0")
+    removal = PlannedChange(kind=ChangeKind.REMOVE, name="db_v0", id="id-db_v0")
     assert FILE.differences(replace(FILE, changes=(*FILE.changes, removal))) == []
 
 
@@ -157,7 +161,7 @@ def test_issuing_removing_revoking_and_waking_must_be_in_the_plan() -> None:
     desired = desired_of(secrets=[leased("api", rotate_every=60.0)])
     plan = plan_of(desired, due)
     assert actions_of(plan, MintGeneration)
-    empty = PlanFile(instance="default", configuration="", at=BORN, changes=())
+    empty = PlanFile(instance="default", configuration="", at=PATH_CREATED, changes=())
     secret = due.swarm.secrets[0]
     removal = RemoveSecret(
         secret="db",
@@ -170,7 +174,7 @@ def test_issuing_removing_revoking_and_waking_must_be_in_the_plan() -> None:
         secret="db",
         secret_id=secret.id,
         docker_name=secret.name,
-        step=Tend.SHORTEN,
+        step=CredentialStep.SHORTEN,
         reason=Reason.RETIRING,
         why="nothing uses it",
     )
@@ -183,31 +187,35 @@ def test_issuing_removing_revoking_and_waking_must_be_in_the_plan() -> None:
         why="it hangs",
     )
     plan = replace(plan, chains=(*plan.chains, (removal,), (end,), (wake,)))
-    kept = only_planned(plan, due.swarm, empty, ())
+    kept = only_reviewed_changes(plan, due.swarm, empty, ())
     written = [MintGeneration, RemoveSecret, WakeUpdater]
     assert [actions_of(kept, kind) for kind in written] == [[], [], []]
     assert end not in [action for chain in kept.chains for action in chain]
     assert {(h.secret, h.service) for h in kept.holds if h.reason == Reason.NOT_IN_PLAN} == {
         ("db", "")
     }
-    shown = as_reviewed(due, plan, empty)
+    shown = without_unreviewed_versions(due, plan, empty)
     assert isinstance(shown.vault.paths[ROLE], Unreadable)
     changes = [
-        Planned(kind=ChangeKind.CREATE, name="db_v2"),
-        Planned(kind=ChangeKind.REMOVE, name=secret.name, id=secret.id),
-        Planned(kind=ChangeKind.END, name=secret.name, id=secret.id),
-        Planned(kind=ChangeKind.ROLL, name="api", id=service.id),
+        PlannedChange(kind=ChangeKind.CREATE, name="db_v2"),
+        PlannedChange(kind=ChangeKind.REMOVE, name=secret.name, id=secret.id),
+        PlannedChange(kind=ChangeKind.END, name=secret.name, id=secret.id),
+        PlannedChange(kind=ChangeKind.ROLL, name="api", id=service.id),
     ]
-    assert only_planned(plan, due.swarm, replace(empty, changes=tuple(changes)), ()) == plan
+    assert (
+        only_reviewed_changes(plan, due.swarm, replace(empty, changes=tuple(changes)), ()) == plan
+    )
 
 
 def test_failed_planned_rollout_is_rolled_back_and_another_service_is_left_alone() -> None:
-    mark = Quarantine(By.FAILURE, BORN, "it fails").write()
-    ill = secret_of(2, labels={aside_label("id-api"): mark, aside_label("id-other"): mark})
+    mark = Quarantine(QuarantineCause.FAILURE, PATH_CREATED, "it fails").write()
+    ill = secret_of(
+        2, labels={quarantine_label_name("id-api"): mark, quarantine_label_name("id-other"): mark}
+    )
     services = [service_of(name, "db_v2") for name in ("api", "other")]
-    world = world_of(document(2), [secret_of(1, labels={GOOD: BORN}), ill], services)
+    world = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED}), ill], services)
     desired = desired_of("api", "other", rollout=Rollout(bake=2.0, max_in_flight=5))
     plan = plan_of(desired, world)
     assert {roll.service_name for roll in actions_of(plan, RollService)} == {"api", "other"}
-    kept = only_planned(plan, world.swarm, FILE, {"id-api"})
+    kept = only_reviewed_changes(plan, world.swarm, FILE, {"id-api"})
     assert [roll.service_name for roll in actions_of(kept, RollService)] == ["api"]

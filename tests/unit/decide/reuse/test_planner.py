@@ -9,7 +9,7 @@ import pytest
 from bridge.model.configuration.desired import Desired, FileFields, Retain, Rollout
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
-from bridge.observe.swarm.cache import WHOLE
+from bridge.observe.swarm.cache import FULL_READ_INTERVAL
 from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
@@ -67,7 +67,7 @@ class Crowd(Bench):
         for _ in range(seconds):
             self.tick()
             self.cycle()
-            decided.append(self.process().planner.decided)
+            decided.append(self.process().planner.decided_count)
             full_reads += self.process().swarm_watch.is_whole
         return max(decided), full_reads
 
@@ -86,7 +86,7 @@ def test_a_look_that_shows_nothing_new_decides_nothing():
 
 
 def test_everything_is_decided_anew_with_the_periodic_read():
-    assert Crowd(4).run(int(WHOLE) + 1) == (4, 1)
+    assert Crowd(4).run(int(FULL_READ_INTERVAL) + 1) == (4, 1)
 
 
 @pytest.mark.parametrize("foreign", [False, True])
@@ -113,9 +113,9 @@ def test_an_update_rests_on_the_versions_of_a_shared_secret_but_not_on_its_servi
     crowd = Crowd(8, shared=True)
     crowd.rotate(2)
     crowd.run(2)
-    ids = crowd.process().planner.basis_of(crowd.plan.chains)
+    ids = crowd.process().planner.input_ids_of(crowd.plan.chains)
     assert ids.intersection(crowd.ids) == {crowd.ids[2]}
-    assert crowd.look().mirrors_of("default", "ca")[0].id in ids
+    assert crowd.look().versions_of("default", "ca")[0].id in ids
 
 
 def test_the_rotation_of_a_shared_secret_reaches_all_its_services():
@@ -176,8 +176,8 @@ def test_a_version_is_not_unused_while_an_unheard_of_service_has_it():
         crowd.tick()
         crowd.cycle_without_events()
         late = crowd.look().service_by_name["late"]
-        assert not any(crowd.look().mirror_by_id[held].unused for held in late.secret_ids)
-    assert crowd.look().mirrors_of("default", "s0")[0].good
+        assert not any(crowd.look().version_by_id[held].unused for held in late.secret_ids)
+    assert crowd.look().versions_of("default", "s0")[0].good
 
 
 def test_services_that_wait_for_their_turn_are_not_decided_again():
@@ -186,7 +186,7 @@ def test_services_that_wait_for_their_turn_are_not_decided_again():
     crowd.run(3)
     decided, _ = crowd.run(8)
     assert decided <= 5  # the one in flight, the one before it, and the next ones
-    assert crowd.process().planner.waiting
+    assert crowd.process().planner.queued_service_count
     crowd.cycles_come_to_rest()
     assert crowd.all_are_synced()
 

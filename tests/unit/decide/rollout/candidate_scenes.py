@@ -8,7 +8,7 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -38,7 +38,7 @@ def rolled(*before: str, back: bool = False, index: int = 10, done: str = "") ->
     return {"vault-bridge.roll.id-api": record.write()}
 
 
-def quarantine(by: By, *, everywhere: bool = False, **more: Any) -> dict[str, str]:
+def quarantine(by: QuarantineCause, *, everywhere: bool = False, **more: Any) -> dict[str, str]:
     """Return the label of a quarantine."""
     suffix = "" if everywhere else ".id-api"
     return {f"vault-bridge.aside{suffix}": Quarantine(by, "t", "it died", **more).write()}

@@ -1,9 +1,14 @@
 """Services with a damaged spec."""
 
-from bridge.decide.cycle import decide_in_steps
+from bridge.decide.cycle import decide_with_steps
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    quarantine_label_name,
+)
 from bridge.model.versions import labels
 from tests.support.builders import (
     NOW,
@@ -12,17 +17,19 @@ from tests.support.builders import (
 )
 from tests.unit.decide.rollout.placement_scenes import THEN
 
-ENDED = {labels.ENDED: THEN}
-FAILED_ON_WEB = {aside_label("id-web"): Quarantine(By.FAILURE, THEN, "exit (3)").write()}
-BLOCK = Blocked(
+ENDED = {labels.EXPIRED_OR_REVOKED: THEN}
+FAILED_ON_WEB = {
+    quarantine_label_name("id-web"): Quarantine(QuarantineCause.FAILURE, THEN, "exit (3)").write()
+}
+BLOCK = BlockedRollout(
     reason=Reason.CANNOT_BE_SCHEDULED, why="full", at=THEN, tries=1, seen="", back=False
 )
 BLOCKED = {labels.BLOCKED + "id-api": BLOCK.write()}
-REJECTED = {aside_label(): Quarantine(By.OPERATOR, THEN, "wrong").write()}
+REJECTED = {quarantine_label_name(): Quarantine(QuarantineCause.OPERATOR, THEN, "wrong").write()}
 WEB = service_of("web")
 LISTED = desired_of("api")
 
 
 def rollout_in(world, desired=LISTED):
-    (rollout,) = decide_in_steps(desired, world, Memory(), NOW).services.users["db"]
+    (rollout,) = decide_with_steps(desired, world, Memory(), NOW).services.users["db"]
     return rollout

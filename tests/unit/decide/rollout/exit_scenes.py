@@ -34,7 +34,7 @@ class Exiting(OneService):
     def an_action_has_ended(self, outcome):
         super().an_action_has_ended(outcome)
         if isinstance(outcome.action, Annotate):
-            self.events.append(outcome.action.transition)
+            self.events.append(outcome.action.log_event)
 
     def rotate(self, value, name="db"):
         self.vault.write(name, value)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.by_version import by_version
+from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.nodes import Node
 from bridge.model.text.times import timestamp
 from bridge.model.versions import labels
@@ -55,4 +55,4 @@ def marks(plan):
 def world_with(newest, services, tasks=None, nodes=NODES, more=()):
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=newest), *more]
     world = world_of(document(2), secrets, services, tasks, all_nodes=tuple(nodes))
-    return replace(world, swarm=by_version(world.swarm))
+    return replace(world, swarm=with_version_ids(world.swarm))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command
 from bridge.model.configuration.desired import (
     Content,
@@ -87,7 +87,7 @@ class Shop(Bench):
         self.swarm.edit(self.api, change)
 
     def follow_the_step(self):
-        command = next(s.action for s in next_steps(self.db) if isinstance(s.action, Command))
+        command = next(s.action for s in advice_steps_for(self.db) if isinstance(s.action, Command))
         flags = {command.flag.replace("-", "_"): True} if command.flag else {}
         getattr(self.operator, command.name)("" if command.for_all else "db", "", **flags)
         self.runs()

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.preview.forecast import is_change
+from bridge.decide.preview.forecast import is_shown_as_change
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import timestamp
@@ -203,7 +203,7 @@ def test_a_damaged_label_is_replaced(text):
 
 def test_the_write_is_only_bookkeeping():
     (note,) = notes(decided({}, task("starting", 10)))
-    assert (note.transition, is_change(note)) == (Event.NOTED, False)
+    assert (note.log_event, is_shown_as_change(note)) == (Event.NOTED, False)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.services.files import Files
+from bridge.decide.services.files import ServiceFiles
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
@@ -16,12 +16,12 @@ from bridge.model.swarm.spec import Swap
 from tests.support.builders import (
     desired_of,
     document,
-    foreign,
     plan_of,
     reference,
     secret_of,
     service_of,
     shown,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -58,7 +58,7 @@ def test_secret_with_the_same_name_prefix_is_left_alone() -> None:
 def test_hand_made_secret_under_the_same_target_is_replaced(name: str) -> None:
     """A secret that people rotated by hand is replaced in place."""
     service = service_of("api", references=(reference(name, "db"),))
-    world = world_of(document(20), [secret_of(20), foreign(name)], [service])
+    world = world_of(document(20), [secret_of(20), unmanaged_secret(name)], [service])
     (swap,) = swaps(plan_of(desired_of("api"), world))
     assert swap.replaces == {f"id-{name}"}
 
@@ -68,7 +68,7 @@ def test_unrelated_secret_under_the_target_holds_the_rollout(name: str) -> None:
     """Another secret's file is never taken over."""
     service = service_of("api", references=(reference(name, "db"),))
     plan = plan_of(
-        desired_of("api"), world_of(document(1), [secret_of(1), foreign(name)], [service])
+        desired_of("api"), world_of(document(1), [secret_of(1), unmanaged_secret(name)], [service])
     )
     assert not rolls(plan)
     assert plan.conditions[0].reason == Reason.TARGET_TAKEN
@@ -81,7 +81,7 @@ def test_the_short_and_the_long_form_are_one_target() -> None:
         references=(Reference(secret_id="id-x", secret_name="x", file_name="/run/secrets/db"),),
     )
     plan = plan_of(
-        desired_of("api"), world_of(document(1), [secret_of(1), foreign("x")], [service])
+        desired_of("api"), world_of(document(1), [secret_of(1), unmanaged_secret("x")], [service])
     )
     assert plan.conditions[0].reason == Reason.TARGET_TAKEN
 
@@ -91,7 +91,9 @@ def test_hand_made_secret_under_another_target_is_kept() -> None:
     service = service_of("api", references=(reference("db_v1", "db_v1"),))
     desired = desired_of(secrets=[wanted("db", "api", file=FileFields("db"))])
     (swap,) = swaps(
-        plan_of(desired, world_of(document(2), [secret_of(2), foreign("db_v1")], [service]))
+        plan_of(
+            desired, world_of(document(2), [secret_of(2), unmanaged_secret("db_v1")], [service])
+        )
     )
     assert swap.replaces == frozenset()
 
@@ -143,7 +145,7 @@ def test_replacing_a_docker_template_with_a_plain_file_gives_a_notice(
     driver: str, mirrored: bool
 ) -> None:
     """The notice also comes before the new version is mirrored."""
-    template = replace(foreign("db"), template_driver="golang")
+    template = replace(unmanaged_secret("db"), template_driver="golang")
     secret = wanted("db", "api")
     secret = replace(secret, content=replace(secret.content, template_driver=driver))
     mirrored_secrets = [replace(secret_of(1), template_driver=driver)] if mirrored else []
@@ -155,9 +157,9 @@ def test_replacing_a_docker_template_with_a_plain_file_gives_a_notice(
 
 def test_files_that_a_guard_would_refuse_are_held(monkeypatch: pytest.MonkeyPatch) -> None:
     """No known input makes the rules for files and the guard's differ, so a fault is planted."""
-    executable = Files(adds=(FileFields(mode=0o755),))
+    executable = ServiceFiles(adds=(FileFields(mode=0o755),))
     monkeypatch.setattr(
-        "bridge.decide.rollout.binding.bindings.files_of", lambda *_, **__: executable
+        "bridge.decide.rollout.binding.bindings.service_files_of", lambda *_, **__: executable
     )
     plan = plan_of(desired_of("api"), world_of(document(1), [secret_of(1)], [service_of("api")]))
     assert rolls(plan) == []

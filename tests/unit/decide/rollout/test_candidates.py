@@ -9,15 +9,15 @@ import pytest
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.leased import END_NOW
-from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.leased import REVOKE_WITHOUT_GRACE
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import UpdateState
-from bridge.model.versions.labels import AT_ONCE
+from bridge.model.versions.labels import REVOKE_AT_ONCE
 from tests.support.builders import (
-    LIVES,
     PATH,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     after,
     desired_of,
@@ -71,7 +71,7 @@ def test_newer_version_of_the_candidate_takes_other_changes_along() -> None:
 def test_replacement_of_a_rollback_target_is_sent_alone() -> None:
     """The replacement may be the only cure, and would not be tried as a suspect with another."""
     db, key = (
-        versions("db", rolled(back=True), quarantine(By.FAILURE), {}),
+        versions("db", rolled(back=True), quarantine(QuarantineCause.FAILURE), {}),
         versions("key", GOOD, {}),
     )
     plan = plan_for(db, key, "db_v1", "key_v1", **MOVES)
@@ -86,7 +86,7 @@ def test_all_changes_share_the_update_of_a_service_that_was_down_before(was_down
     """Two of its values may be bad, so that each change alone would fail."""
     baseline = (reference("db_v1", "db").write(),)
     record = RollRecord(before=baseline, index=5, at="t", unhealthy=was_down)
-    failed = {"vault-bridge.roll.id-api": record.write(), **quarantine(By.SUSPECT)}
+    failed = {"vault-bridge.roll.id-api": record.write(), **quarantine(QuarantineCause.SUSPECT)}
     secrets = [*versions("db", GOOD, failed, {}), *versions("key", GOOD, {})]
     service = service_of("api", "db_v2", "key_v1", update=UpdateState.PAUSED)
     world = world_of({PATH: document(3), KEY: document(2)}, secrets, [service], [])
@@ -108,14 +108,15 @@ def test_expiring_or_leaked_credential_does_not_wait_for_a_candidate() -> None:
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     secrets += versions("key", GOOD, rolled("key_v1"))
     service = service_of("api", "db_v1", "key_v2", **MOVES)
-    lives = {ROLE: LIVES, KEY: document(2)}
+    lives = {ROLE: ROLE_TTLS, KEY: document(2)}
     calm = plan_of(desired, leased_world(secrets, [service], lives=lives))
     assert sent(calm) == []
     views = {"db_v1": seen(life(left=100.0, age=5900.0))}
     forced = plan_of(desired, leased_world(secrets, [service], views, lives=lives))
     assert sent(forced) == [["db_v2"]]
     assert {notice.reason for notice in forced.notices} == {Reason.FORCED_BY_EXPIRY}
-    secrets[0] = generation_secret(1, labels={AT_ONCE: END_NOW})  # `rotate --now`: it has leaked
+    # `rotate --now`: it has leaked
+    secrets[0] = generation_secret(1, labels={REVOKE_AT_ONCE: REVOKE_WITHOUT_GRACE})
     leaked = plan_of(desired, leased_world(secrets, [service], lives=lives))
     assert sent(leaked) == [["db_v2"]]
 
@@ -126,16 +127,19 @@ def test_expiring_or_leaked_credential_does_not_wait_for_a_candidate() -> None:
 @pytest.mark.parametrize(
     ("stays", "mark", "by"),
     [
-        (rolled("db_v1"), {}, By.SUSPECT),  # under way when the other came
-        ({**GOOD, **rolled(back=True)}, {}, By.SUSPECT),  # its credential may have expired
-        (quarantine(By.FAILURE), {}, By.SUSPECT),  # the service had no rollback target
-        ({**GOOD, **rolled("db_v1")}, {}, By.FAILURE),
-        (GOOD, {}, By.FAILURE),
-        (rolled("db_v1"), quarantine(By.SUSPECT, tried=True), By.FAILURE),  # I11: once alone
+        (rolled("db_v1"), {}, QuarantineCause.SUSPECT),  # under way when the other came
+        # its credential may have expired
+        ({**GOOD, **rolled(back=True)}, {}, QuarantineCause.SUSPECT),
+        # the service had no rollback target
+        (quarantine(QuarantineCause.FAILURE), {}, QuarantineCause.SUSPECT),
+        ({**GOOD, **rolled("db_v1")}, {}, QuarantineCause.FAILURE),
+        (GOOD, {}, QuarantineCause.FAILURE),
+        # I11: once alone
+        (rolled("db_v1"), quarantine(QuarantineCause.SUSPECT, tried=True), QuarantineCause.FAILURE),
     ],
 )
 def test_version_that_swarm_rolled_back_is_a_suspect_if_another_is_unproven(
-    stays: dict[str, str], mark: dict[str, str], by: By
+    stays: dict[str, str], mark: dict[str, str], by: QuarantineCause
 ) -> None:
     """The rollback restores the spec before the latest update, and that spec may be the cause."""
     db, key = versions("db", GOOD, stays), versions("key", GOOD, {**rolled("key_v1"), **mark})
@@ -149,7 +153,9 @@ def test_version_that_swarm_rolled_back_is_a_suspect_if_another_is_unproven(
 
 def test_failure_on_an_operator_s_rollback_target_is_reported() -> None:
     """The steps name the commands that help. The version is good, so it is not quarantined."""
-    db = versions("db", {**GOOD, **rolled(back=True)}, quarantine(By.OPERATOR, everywhere=True))
+    db = versions(
+        "db", {**GOOD, **rolled(back=True)}, quarantine(QuarantineCause.OPERATOR, everywhere=True)
+    )
     plan = plan_for(db, versions("key", GOOD), "db_v1", "key_v1", **DIED)
     condition = plan.conditions[0]
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
@@ -161,7 +167,7 @@ def test_failure_on_an_operator_s_rollback_target_is_reported() -> None:
 def test_failure_on_an_operator_s_rollback_target_restores_the_former_version() -> None:
     """An older version is not chosen, since nobody knows whether it still works."""
     key, rollback_target = versions("key", GOOD), {**GOOD, **rolled(back=True)}
-    before = {**GOOD, **rolled(done="t"), **quarantine(By.OPERATOR, everywhere=True)}
+    before = {**GOOD, **rolled(done="t"), **quarantine(QuarantineCause.OPERATOR, everywhere=True)}
     plan = plan_for(versions("db", GOOD, rollback_target, before), key, "db_v2", "key_v1", **DIED)
     (mark,) = actions_of(plan, Annotate)
     assert (mark.docker_name, mark.reason) == ("db_v2", Reason.SERVICE_UNHEALTHY)
@@ -178,14 +184,16 @@ def test_failure_on_an_operator_s_rollback_target_restores_the_former_version() 
     assert "it has db_v3 again" in condition.message
     assert "undo the rollback: `vault-bridge resume db`" in shown(plan)
 
-    fails_too = {**before, **quarantine(By.SERVICE)}
+    fails_too = {**before, **quarantine(QuarantineCause.SERVICE)}
     plan = plan_for(versions("db", GOOD, failed, fails_too), key, "db_v3", "key_v1")
     assert sent(plan) == [["db_v1"]]
 
 
 def test_failure_on_a_good_version_is_cleared_once_the_service_recovers() -> None:
     """One dead task does not count once all tasks have baked since."""
-    db = versions("db", {**GOOD, **rolled(back=True)}, quarantine(By.OPERATOR, everywhere=True))
+    db = versions(
+        "db", {**GOOD, **rolled(back=True)}, quarantine(QuarantineCause.OPERATOR, everywhere=True)
+    )
     service = service_of("api", "db_v1", "key_v1")
     paths = {PATH: document(2), KEY: document(1)}
     world = world_of(paths, [*db, *versions("key", GOOD)], [service])
@@ -202,7 +210,9 @@ def test_failure_on_a_good_version_is_cleared_once_the_service_recovers() -> Non
 def test_service_stays_on_a_quarantined_version_that_swarm_returned_it_to() -> None:
     """The service works there, and is not sent again and again to the version that it failed on."""
     db = versions(
-        "db", {**GOOD, **quarantine(By.SERVICE)}, quarantine(By.OPERATOR, everywhere=True)
+        "db",
+        {**GOOD, **quarantine(QuarantineCause.SERVICE)},
+        quarantine(QuarantineCause.OPERATOR, everywhere=True),
     )
     plan = plan_for(
         db, versions("key", GOOD), "db_v2", "key_v1", update=UpdateState.ROLLBACK_COMPLETED
@@ -216,23 +226,23 @@ def test_service_stays_on_a_quarantined_version_that_swarm_returned_it_to() -> N
 
 def test_suspect_is_tried_if_there_is_no_rollback_target() -> None:
     """The suspect may be the cure."""
-    db = versions("db", quarantine(By.FAILURE), quarantine(By.SUSPECT))
+    db = versions("db", quarantine(QuarantineCause.FAILURE), quarantine(QuarantineCause.SUSPECT))
     assert sent(plan_for(db, versions("key", GOOD), "db_v1", "key_v1")) == [["db_v2"]]
 
 
 def test_service_does_not_alternate_between_versions_that_it_left() -> None:
     """The service was unhealthy on both, through its own fault or that of another secret."""
-    left = {**GOOD, **quarantine(By.SERVICE)}
+    left = {**GOOD, **quarantine(QuarantineCause.SERVICE)}
     for held in ("db_v1", "db_v2"):
-        db = versions("db", left, left, quarantine(By.FAILURE))
+        db = versions("db", left, left, quarantine(QuarantineCause.FAILURE))
         plan = plan_for(db, versions("key", GOOD), held, "key_v1")
         assert sent(plan) == []
         assert [hold.reason for hold in plan.holds] == [Reason.NO_WAY_BACK]
 
 
 def test_quarantine_is_lifted_if_a_service_without_a_rollback_target_recovers() -> None:
-    mark = quarantine(By.SERVICE)
-    db = versions("db", {**GOOD, **mark, **rolled(back=True)}, quarantine(By.FAILURE))
+    mark = quarantine(QuarantineCause.SERVICE)
+    db = versions("db", {**GOOD, **mark, **rolled(back=True)}, quarantine(QuarantineCause.FAILURE))
     key = versions("key", GOOD, rolled("key_v1"))
     assert not actions_of(plan_for(db, key, "db_v1", "key_v2", at=1), Annotate)
     notes = {
@@ -245,8 +255,10 @@ def test_quarantine_is_lifted_if_a_service_without_a_rollback_target_recovers() 
 @pytest.mark.parametrize("paused", [True, False])
 def test_version_is_judged_while_another_secret_cannot_be_rolled_back(paused: bool) -> None:
     """The other secret's rollback is paused, or has no target."""
-    first = GOOD if paused else {**GOOD, **quarantine(By.FAILURE)}
-    db = versions("db", first, {**quarantine(By.OPERATOR, everywhere=True), **rolled("db_v1")})
+    first = GOOD if paused else {**GOOD, **quarantine(QuarantineCause.FAILURE)}
+    db = versions(
+        "db", first, {**quarantine(QuarantineCause.OPERATOR, everywhere=True), **rolled("db_v1")}
+    )
     key = versions("key", GOOD, rolled("key_v1"))
     world = world_of(
         {PATH: document(2), KEY: document(2)},
@@ -282,20 +294,22 @@ def test_rollback_skips_versions_that_failed_before() -> None:
     key = versions("key", GOOD)
     db = versions("db", GOOD, RETRIED, RETRIED)
     assert sent(plan_for(db, key, "db_v1", "key_v1")) == [["db_v3"]]
-    again = {**RETRIED, **quarantine(By.FAILURE), **rolled("db_v1")}
+    again = {**RETRIED, **quarantine(QuarantineCause.FAILURE), **rolled("db_v1")}
     db = versions("db", GOOD, RETRIED, again)
     assert sent(plan_for(db, key, "db_v3", "key_v1")) == [["db_v1"]]
 
 
 def test_an_operator_may_choose_a_version_that_failed() -> None:
-    db = versions("db", GOOD, RETRIED, {**GOOD, **quarantine(By.OPERATOR, everywhere=True)})
+    db = versions(
+        "db", GOOD, RETRIED, {**GOOD, **quarantine(QuarantineCause.OPERATOR, everywhere=True)}
+    )
     assert sent(plan_for(db, versions("key", GOOD), "db_v3", "key_v1")) == [["db_v2"]]
 
 
 def test_rollback_waits_only_for_a_new_version_of_its_own_secret() -> None:
     """Creating another secret's version may take long; its own secret's may be the cure."""
     db, key = (
-        versions("db", GOOD, {**quarantine(By.FAILURE), **rolled("db_v1")}),
+        versions("db", GOOD, {**quarantine(QuarantineCause.FAILURE), **rolled("db_v1")}),
         versions("key", GOOD),
     )
     for paths, goes in (((2, 2), [["db_v1"]]), ((3, 1), [])):

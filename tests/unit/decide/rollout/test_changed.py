@@ -6,12 +6,12 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ENDED, RETIRING, UNUSED
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    LIVES,
     NOW,
     ROLE,
+    ROLE_TTLS,
     desired_of,
     document,
     generation_secret,
@@ -95,11 +95,11 @@ def test_a_credential_that_has_ended_is_suspected_although_another_secret_change
     at = timestamp(NOW - 300)
     rolled = {"vault-bridge.roll.id-api": RollRecord(before=(), index=5, at=at, done=at).write()}
     secrets = [
-        generation_secret(1, labels={RETIRING: at, ENDED: at}),
+        generation_secret(1, labels={RETIRING: at, EXPIRED_OR_REVOKED: at}),
         secret_of(2, name="mail", path=PATHS["mail"], labels=rolled),
     ]
     service = service_of("api", "db_v1", "mail_v2", desired_tasks=2)
-    lives = {ROLE: LIVES, PATHS["mail"]: document(2)}
+    lives = {ROLE: ROLE_TTLS, PATHS["mail"]: document(2)}
     world = leased_world(
         secrets, [service], lives=lives, tasks=[task_of(service, "db_v1", "mail_v2")]
     )

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.errors import Exit
-from bridge.model.advice.words import in_words
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import (
     FileFields,
     Mapping,
@@ -17,10 +17,10 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
-from bridge.model.stored.unconfirmed import Unconfirmed
-from bridge.model.swarm.service import LATELY
+from bridge.model.stored.unconfirmed import UnconfirmedServices
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.operate.requests import Operator
-from bridge.report.status.guesses import guess_lines
+from bridge.report.status.guesses import guessed_worker_warnings
 from tests.model.models.leased_model import at_rest
 from tests.support.fakes.cluster import HASTY
 from tests.unit.decide.rollout.exit_scenes import Exiting
@@ -41,7 +41,7 @@ def test_a_typo_is_not_confirmed_and_its_correction_is(run, exits, rotated_befor
     bench.swarm.workers.clear()
     bench.rotate("right")
     bench.assert_unconfirmed()  # a new version does not settle the kind
-    bench.clock.now += LATELY
+    bench.clock.now += RECENT_FAILURE_SECONDS
     bench.until(lambda: bench.document().former == "unused", 10)
     # After a single exit it is a server, and so is rolled back until it exits on v1 too.
     tries = ["typo", "db1", "typo"] if exits == 1 else ["typo"]
@@ -64,7 +64,7 @@ def test_each_version_arrives_and_the_advised_line_confirms_the_last():
         3,
         4,
     )  # the last one that is known to have worked stays
-    advice = in_words(next_steps(bench.status()[1]), service="api")
+    advice = format_steps(advice_steps_for(bench.status()[1]), service="api")
     for code in ("docker service logs api", "api: {kind: worker}", "vault-bridge deploy"):
         assert f"`{code}`" in advice
 
@@ -123,7 +123,7 @@ def test_a_task_that_stays_up_confirms_the_version():
     bench.swarm.workers.clear()
     bench.seconds_pass(15)
     bench.assert_unconfirmed()
-    bench.clock.now += LATELY
+    bench.clock.now += RECENT_FAILURE_SECONDS
     bench.until(lambda: bench.document().former == "unused", 10)
 
 
@@ -133,7 +133,7 @@ def test_without_the_key_a_success_names_the_guess_and_the_key_withdraws_it():
     bench.rotate("typo")
     assert bench.document().former == "unused"
     assert "guess that api" in bench.document().summary
-    (caveat,) = guess_lines([bench.status()[1]], bench.desired, bench.look())
+    (caveat,) = guessed_worker_warnings([bench.status()[1]], bench.desired, bench.look())
     assert "guess that api" in caveat
 
     bench.events.clear()
@@ -155,7 +155,7 @@ def test_leased_credentials_are_replaced_and_revoked_as_usual(kind):
         operator = Operator(model.swarm, model.desired, clock=model.clock)
         operator.rotate("db", "", at_once=False, first=False)
         model.seconds_pass(45)
-        newest, *older = model.look().mirrors_of("default", "db")
+        newest, *older = model.look().versions_of("default", "db")
         assert newest.identity.version == number
         assert newest.unconfirmed
         assert all(version.leased.ended for version in older)
@@ -163,7 +163,7 @@ def test_leased_credentials_are_replaced_and_revoked_as_usual(kind):
 
 @pytest.mark.parametrize("text", ["", "[]", '{"services": 1}'])
 def test_a_damaged_label_names_no_service(text):
-    assert Unconfirmed.read(text) == Unconfirmed()
+    assert UnconfirmedServices.read(text) == UnconfirmedServices()
 
 
 @pytest.mark.parametrize("exits", [1, 3])

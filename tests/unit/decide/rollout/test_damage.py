@@ -4,16 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.cycle import decide_in_steps
-from bridge.decide.rollout.binding.damage import Damage, forgotten_version_ids, repair_versions
+from bridge.decide.cycle import decide_with_steps
+from bridge.decide.rollout.binding.damage import SpecDamage, forgotten_version_ids, repair_versions
 from bridge.model.configuration.desired import FileFields, Mapping, Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory
-from bridge.model.stored.copies import Copy
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.copies import LabelCopy
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.swarm.service import UpdateState
-from bridge.model.swarm.view import Unread
+from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions import labels
 from tests.support.builders import (
     NOW,
@@ -21,7 +21,6 @@ from tests.support.builders import (
     actions_of,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
@@ -30,6 +29,7 @@ from tests.support.builders import (
     secret_of,
     service_of,
     task_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -47,7 +47,7 @@ from tests.unit.decide.rollout.unplaced_scenes import EXPIRING
 
 RETIRED = GOOD | {labels.RETIRED: THEN}
 UNTRIED = record("api", done=THEN, untried=True)
-UNREAD = (Unread("secret", "id-db_v9", "", "", "TypeError"),)
+UNREAD = (UnparsedObject("secret", "id-db_v9", "", "", "TypeError"),)
 CHOSEN = labels.CHOSEN + "id-api"
 _LATER = int(NOW // 60 + 360) % 1440
 OUTSIDE_WINDOW = Rollout(windows=(Window(frozenset(range(7)), _LATER, (_LATER + 1) % 1440),))
@@ -59,7 +59,7 @@ def kv_world(api, *labels_of_versions, more=(), **swarm):
 
 
 def removed(secret):
-    return Copy(secret.id, secret.name, secret.created, secret.labels)
+    return LabelCopy(secret.id, secret.name, secret.created, secret.labels)
 
 
 def damage_in(world, desired=LISTED):
@@ -74,22 +74,25 @@ def sent(desired, world):
 @pytest.mark.parametrize(
     ("version", "damage"),
     [
-        (GOOD | BAKED, Damage.RETIRED_VERSION),
+        (GOOD | BAKED, SpecDamage.RETIRED_VERSION),
         (GOOD | BAKED | FAILED_ON_WEB, None),
         (BAKED, None),
         (GOOD | UNTRIED, None),
     ],
 )
 def test_a_hand_made_secret_is_retired_only_once_it_is_no_rollback_target(version, damage):
-    assert damage_in(kv_world(service_of("api", "db"), version, more=[foreign("db")])) == damage
+    assert (
+        damage_in(kv_world(service_of("api", "db"), version, more=[unmanaged_secret("db")]))
+        == damage
+    )
 
 
 @pytest.mark.parametrize(
     ("version", "previous", "damage"),
     [
-        (UNTRIED, None, Damage.MISSING_FILE),
-        (record("api", baked=True), None, Damage.MISSING_FILE),
-        (GOOD, frozenset({"id-db_v1"}), Damage.MISSING_FILE),
+        (UNTRIED, None, SpecDamage.MISSING_FILE),
+        (record("api", baked=True), None, SpecDamage.MISSING_FILE),
+        (GOOD, frozenset({"id-db_v1"}), SpecDamage.MISSING_FILE),
         (GOOD, None, None),
         ({}, frozenset({"id-db_v1"}), None),
         (GOOD | BLOCKED, frozenset({"id-db_v1"}), None),
@@ -99,7 +102,7 @@ def test_a_file_is_missing_only_if_the_service_had_it(version, previous, damage)
     assert damage_in(kv_world(service_of("api", previous=previous), version)) == damage
 
 
-@pytest.mark.parametrize(("unread", "damage"), [((), Damage.REMOVED_SECRET), (UNREAD, None)])
+@pytest.mark.parametrize(("unread", "damage"), [((), SpecDamage.REMOVED_SECRET), (UNREAD, None)])
 def test_a_secret_that_is_not_understood_was_not_removed(unread, damage):
     assert damage_in(kv_world(service_of("api", "db_v9"), GOOD, unread=unread)) == damage
 
@@ -110,13 +113,13 @@ def test_a_secret_that_is_not_understood_was_not_removed(unread, damage):
         ("db_v9", (), {}, ["id-db_v9"]),
         ("db_v9", ("api",), {}, []),
         ("db_v9", (), {"unread": UNREAD}, []),
-        ("db_v9", (), {"more": [foreign("db_v9")]}, []),
+        ("db_v9", (), {"more": [unmanaged_secret("db_v9")]}, []),
         ("db", (), {}, []),
     ],
 )
 def test_only_a_removed_version_ties_an_unlisted_service_to_the_secret(name, listed, swarm, ids):
     world = kv_world(service_of("api", name), GOOD | BAKED, **swarm)
-    (target,) = decide_in_steps(desired_of(*listed), world, Memory(), NOW).versions.targets
+    (target,) = decide_with_steps(desired_of(*listed), world, Memory(), NOW).versions.targets
     assert list(forgotten_version_ids(target, world.swarm)) == ids
 
 
@@ -142,7 +145,7 @@ def test_a_repair_brings_nothing_new_or_doubtful(spec, second, best):
 )
 def test_a_repair_goes_to_no_older_version(spec, versions, names):
     world = kv_world(service_of("api", spec), *versions, {})
-    assert damage_in(world) == Damage.RETIRED_VERSION
+    assert damage_in(world) == SpecDamage.RETIRED_VERSION
     assert sent(desired_of("api", rollout=OUTSIDE_WINDOW), world) == names
 
 
@@ -154,7 +157,7 @@ def test_a_removed_version_is_repaired_even_with_an_older_one():
 
 @pytest.mark.parametrize(("age", "names"), [(2e6, ["db_v1"]), (1.0, [])])
 def test_a_repair_replaces_no_hand_made_secret_that_is_newer(age, names):
-    by_hand = replace(foreign("db"), created=NOW - age)
+    by_hand = replace(unmanaged_secret("db"), created=NOW - age)
     world = kv_world(service_of("api", "db"), GOOD | BAKED, {}, more=[by_hand])
     assert sent(desired_of("api", rollout=OUTSIDE_WINDOW), world) == names
 
@@ -164,7 +167,7 @@ def test_a_repair_does_not_stand_in_for_a_rollback():
     secrets.append(removed(secret_of(3, labels=REJECTED)))
     world = world_of(document(3), secrets, [service_of("api", "db_v3")])
     binding = rollout_in(world).bindings["db"]
-    assert (binding.is_rollback, binding.dangling, binding.repair) == (True, True, None)
+    assert (binding.is_rollback, binding.names_removed_secret, binding.repair) == (True, True, None)
 
 
 @pytest.mark.parametrize(
@@ -202,13 +205,19 @@ def test_the_same_value_repairs_its_removed_secret_even_before_it_is_good():
 def test_a_removed_secret_without_another_value_has_no_repair():
     world = world_of(document(1), [removed(secret_of(1))], [service_of("api", "db_v1")])
     binding = rollout_in(world).bindings["db"]
-    assert (binding.dangling, binding.is_repair, binding.repair) == (True, False, None)
+    assert (binding.names_removed_secret, binding.is_repair, binding.repair) == (True, False, None)
 
 
 def test_a_version_that_cannot_be_given_is_no_repair():
     api = service_of("api", references=(reference("other", "db"),))
-    binding = rollout_in(kv_world(api, GOOD | BAKED, more=[foreign("other")])).bindings["db"]
-    assert (binding.damage, binding.swap, binding.is_repair) == (Damage.MISSING_FILE, None, False)
+    binding = rollout_in(kv_world(api, GOOD | BAKED, more=[unmanaged_secret("other")])).bindings[
+        "db"
+    ]
+    assert (binding.damage, binding.swap, binding.is_repair) == (
+        SpecDamage.MISSING_FILE,
+        None,
+        False,
+    )
 
 
 def test_a_version_that_failed_elsewhere_is_no_repair_even_if_the_spec_has_it():
@@ -219,17 +228,23 @@ def test_a_version_that_failed_elsewhere_is_no_repair_even_if_the_spec_has_it():
     desired = desired_of(secrets=[replace(wanted("db"), services=(Mapping("api", files),))])
     world = world_of(document(2), secrets, [api, WEB], [crashed, crashed])
     binding = rollout_in(world, desired).bindings["db"]
-    assert (binding.damage, binding.swap.to_name) == (Damage.MISSING_FILE, "db_v1")
+    assert (binding.damage, binding.swap.to_name) == (SpecDamage.MISSING_FILE, "db_v1")
     assert not binding.is_repair
 
 
 def test_no_repair_interrupts_the_one_try_of_a_suspect():
-    tried = {aside_label("id-api"): Quarantine(By.SUSPECT, THEN, "exit (3)", tried=True).write()}
+    tried = {
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.SUSPECT, THEN, "exit (3)", tried=True
+        ).write()
+    }
     world = kv_world(service_of("api", "db_v1"), RETIRED | tried | record("api"), GOOD)
     assert sent(LISTED, world) == []
 
 
-LOST_IN_RESTORE = {aside_label(): Quarantine(By.RESTORE, THEN, "restored").write()}
+LOST_IN_RESTORE = {
+    quarantine_label_name(): Quarantine(QuarantineCause.RESTORE, THEN, "restored").write()
+}
 FORMER_PATH = replace(PATH, path="former")
 
 
@@ -249,7 +264,7 @@ def test_only_a_restore_keeps_a_service_from_a_value_that_was_written_earlier(fo
 
 def test_a_service_that_is_not_understood_keeps_its_choice():
     secrets = [secret_of(1, labels=RETIRED | {CHOSEN: THEN}), secret_of(2, labels=GOOD)]
-    unread = (Unread("service", "id-api", "api", "", "TypeError"),)
+    unread = (UnparsedObject("service", "id-api", "api", "", "TypeError"),)
     plan = plan_of(LISTED, world_of(document(2), secrets, unread=unread))
     assert not any(CHOSEN in note.drop for note in actions_of(plan, Annotate))
 
@@ -265,11 +280,11 @@ ROLLED_BACK = service_of(
         ({}, RETIRED, None, True),
         ({}, RETIRED | {CHOSEN: THEN}, None, False),
         ({}, GOOD, None, False),
-        ({"update": UpdateState.COMPLETED}, RETIRED, Damage.RETIRED_VERSION, False),
+        ({"update": UpdateState.COMPLETED}, RETIRED, SpecDamage.RETIRED_VERSION, False),
         (
             {"previous": None},
             RETIRED,
-            Damage.RETIRED_VERSION,
+            SpecDamage.RETIRED_VERSION,
             False,
         ),
     ],
@@ -283,5 +298,5 @@ def test_only_an_operators_rollback_chooses_a_retired_version(fields, first, dam
 def test_nobody_chooses_a_dead_credential():
     desired = desired_of(secrets=[leased("api")])
     world = leased_world([generation_secret(1, labels=ENDED), generation_secret(2)], [ROLLED_BACK])
-    assert damage_in(world, desired) == Damage.RETIRED_VERSION
+    assert damage_in(world, desired) == SpecDamage.RETIRED_VERSION
     assert CHOSEN not in marks(plan_of(desired, world))

@@ -9,7 +9,7 @@ from bridge.model.configuration.probe import Probe
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.by_version import by_version
+from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
@@ -38,7 +38,7 @@ def updates(neighbours_state, own_tasks=None):
     world = world_of(document(2), [*versions("db", GOOD, labels), alias], [api, web], tasks)
     secret = replace(wanted("db", "api", "web"), aliases=(("", "db"),))
     desired = desired_of(secrets=[secret], rollout=Rollout(max_in_flight=2))
-    return rolls(plan_of(desired, replace(world, swarm=by_version(world.swarm))))
+    return rolls(plan_of(desired, replace(world, swarm=with_version_ids(world.swarm))))
 
 
 @pytest.mark.parametrize(("state", "updated"), [("running", []), ("starting", ["api"])])

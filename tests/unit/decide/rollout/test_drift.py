@@ -13,7 +13,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
@@ -68,7 +68,7 @@ def test_reference_that_a_stack_deploy_removed_is_restored_soon() -> None:
 
 def test_retry_drops_the_record_that_holds_a_drifted_service() -> None:
     world = moved_away()
-    requests = {"db": OperatorRequest(do=Do.RETRY, at="t")}
+    requests = {"db": OperatorRequest(do=RequestCommand.RETRY, at="t")}
     plan = plan_of(desired_of("api"), replace(world, swarm=replace(world.swarm, wishes=requests)))
     dropped = [getattr(action, "drop", None) for chain in plan.chains for action in chain]
     assert frozenset(ROLLED) in dropped

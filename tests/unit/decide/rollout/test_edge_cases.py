@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.step import move_services
-from bridge.decide.services.files import files_of
+from bridge.decide.rollout.step import plan_rollouts
+from bridge.decide.services.files import service_files_of
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import FileFields, Rollout
 from bridge.model.configuration.window import Window
@@ -16,11 +16,11 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import lease_labels
-from bridge.model.stored.marks import By, Quarantine, RollRecord
-from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import UpdateState
-from bridge.model.swarm.view import Unread
-from bridge.model.versions.labels import ASKED, ROLL
+from bridge.model.swarm.view import UnparsedObject
+from bridge.model.versions.labels import OPERATOR_REQUEST, ROLL
 from tests.support.builders import (
     NOW,
     PATH,
@@ -56,7 +56,7 @@ def decide_with(world, desired=DESIRED, memory=Memory(), **target_fields):
     """Run the rollout step on a target with other fields, as a leased secret would have them."""
     target = find_target(desired.secrets[0], desired.instance, world, memory, NOW)
     context = Context(desired, world, memory, NOW)
-    return move_services([replace(target, **target_fields)], frozenset(), context).decision
+    return plan_rollouts([replace(target, **target_fields)], frozenset(), context).decision
 
 
 def reasons(holds):
@@ -83,7 +83,7 @@ def test_pause_does_not_hold_the_rollback_of_a_blocked_rollout():
 
 
 def test_lost_state_holds_an_operator_s_rollback():
-    world = world_with(GOOD, quarantine(By.OPERATOR), on="db_v2")
+    world = world_with(GOOD, quarantine(QuarantineCause.OPERATOR), on="db_v2")
     plan = plan_of(DESIRED, replace(world, swarm=replace(world.swarm, has_state=False)))
     assert sent(plan) == []
     assert Reason.STATE_LOST in reasons(plan.holds)
@@ -108,7 +108,9 @@ def test_rollout_outside_the_windows_is_announced():
 
 def test_suspect_of_a_service_without_any_secret_holds_nobody():
     services = [service_of("api"), service_of("web", "db_v1")]
-    world = world_of(document(2), versions("db", GOOD, quarantine(By.SUSPECT)), services)
+    world = world_of(
+        document(2), versions("db", GOOD, quarantine(QuarantineCause.SUSPECT)), services
+    )
     assert sent(plan_of(desired_of("web"), world)) == [["db_v2"]]
 
 
@@ -148,7 +150,7 @@ def test_newer_version_does_not_queue_while_the_only_placed_task_is_starting():
 def test_removed_alias_is_replaced_by_its_version_beside_an_unhealthy_service():
     alias = replace(reference("db_v1"), docker_id="id-removed", secret_name="db_alias")
     services = [service_of("api"), service_of("web", references=(alias,))]
-    world = world_of(document(1), versions("db", quarantine(By.SERVICE)), services)
+    world = world_of(document(1), versions("db", quarantine(QuarantineCause.SERVICE)), services)
     assert sent(plan_of(desired_of("web"), world)) == [["db_v1"]]
 
 
@@ -161,7 +163,7 @@ def test_removed_alias_of_an_existing_version_is_named_while_its_repair_is_held(
 
 def test_destroyed_version_is_reported_as_such_even_if_it_has_failed_elsewhere():
     services = [service_of("api", "db_v1"), service_of("web", "db_v1")]
-    secrets = versions("db", GOOD, quarantine(By.FAILURE))
+    secrets = versions("db", GOOD, quarantine(QuarantineCause.FAILURE))
     world = world_of(document(2, destroyed=True), secrets, services)
     holds = plan_of(desired_of("api", "web"), world).holds
     assert reasons(hold for hold in holds if hold.service == "web") == [Reason.VERSION_DESTROYED]
@@ -175,13 +177,13 @@ def test_update_waits_a_minute_for_a_new_credential_that_could_share_it(age, is_
     world = world_of({PATH: document(2), KEY: document(2)}, secrets, [api])
     db, key = (find_target(s, desired.instance, world, Memory(), NOW) for s in desired.secrets)
     db = replace(db, unproven={"id-db_v2": replace(UNCONFIRMED, waits=True)})
-    services = move_services([db, key], frozenset(), Context(desired, world, Memory(), NOW))
+    services = plan_rollouts([db, key], frozenset(), Context(desired, world, Memory(), NOW))
     assert bool(services.decision.chains) == is_sent
 
 
 def test_rollback_does_not_settle():
     desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
-    world = world_with(GOOD, quarantine(By.FAILURE), on="db_v2")
+    world = world_with(GOOD, quarantine(QuarantineCause.FAILURE), on="db_v2")
     assert sent(after(desired, world, 0, 1)[0]) == [["db_v1"]]
 
 
@@ -209,7 +211,9 @@ def test_new_file_is_held_if_another_secret_s_new_file_takes_its_target():
 def test_misspelled_file_gets_a_suggestion():
     swarm = world_with(GOOD).swarm
     entries = (FileFields(file="pasword"),)
-    hold = files_of(swarm.services[0], "db", entries, set(), swarm, named=("user", "password")).hold
+    hold = service_files_of(
+        swarm.services[0], "db", entries, set(), swarm, named=("user", "password")
+    ).hold
     assert hold.reason == Reason.FIELD_MISSING
     assert hold.message.endswith("did you mean password?")
 
@@ -273,12 +277,14 @@ def test_blocked_version_that_swarm_rolled_back_gets_no_verdict():
 
 
 @pytest.mark.parametrize(
-    "unread", [(), (Unread("service", "id-strange", "strange", error="KeyError"),)]
+    "unread", [(), (UnparsedObject("service", "id-strange", "strange", error="KeyError"),)]
 )
 def test_command_is_done_only_if_every_service_could_be_read(unread):
-    world = world_with(GOOD | {ASKED: OperatorRequest(do=Do.RETRY, at="t").write()})
+    world = world_with(
+        GOOD | {OPERATOR_REQUEST: OperatorRequest(do=RequestCommand.RETRY, at="t").write()}
+    )
     plan = plan_of(DESIRED, replace(world, swarm=replace(world.swarm, unread=unread)))
-    assert any(ASKED in note.drop for note in actions_of(plan, Annotate)) == (not unread)
+    assert any(OPERATOR_REQUEST in note.drop for note in actions_of(plan, Annotate)) == (not unread)
 
 
 def test_a_blocked_repair_does_not_take_away_a_file_that_the_service_has_had():
@@ -297,7 +303,7 @@ def test_a_block_is_written_once():
 
 
 def test_an_update_keeps_its_place_while_its_rollback_is_due_for_another_service():
-    labels = opened("db_v1") | quarantine(By.FAILURE, everywhere=True)
+    labels = opened("db_v1") | quarantine(QuarantineCause.FAILURE, everywhere=True)
     world = world_with(GOOD, labels, on="db_v2", update=UpdateState.UPDATING)
     assert plan_of(DESIRED, world).rollouts["api"].in_flight
 
@@ -323,7 +329,7 @@ def test_an_expiring_credential_waits_for_no_pipeline_to_replace_a_dead_one(from
         replace(db, urgent=EXPIRING),
         replace(dead, secret=key, ended=frozenset({"id-key_v1"})),
     ]
-    decision = move_services(targets, frozenset(), Context(desired, world, Memory(), NOW)).decision
+    decision = plan_rollouts(targets, frozenset(), Context(desired, world, Memory(), NOW)).decision
     starts_over = any("says nothing about db_v2" in a.why for a in actions_of(decision, Annotate))
     assert starts_over == from_pipeline
 
@@ -341,14 +347,14 @@ def test_a_job_whose_second_attempt_works_has_not_failed_on_a_version(second, is
 
 
 def test_one_suspect_waits_for_a_healthy_service_even_on_an_unproven_version():
-    plan = plan_of(DESIRED, world_with({}, quarantine(By.SUSPECT), tasks=[]))
+    plan = plan_of(DESIRED, world_with({}, quarantine(QuarantineCause.SUSPECT), tasks=[]))
     assert (sent(plan), reasons(plan.holds)) == ([], [Reason.TRIED_ALONE])
 
 
 def test_a_version_that_is_superseded_gets_no_further_try():
     failed = GOOD | opened("db_v1", unhealthy=True)
     world = world_with(GOOD, failed, {}, update=UpdateState.ROLLBACK_COMPLETED)
-    (label,) = quarantine(By.SERVICE)
+    (label,) = quarantine(QuarantineCause.SERVICE)
     (note,) = (each for each in actions_of(plan_of(DESIRED, world), Annotate) if label in each.put)
     assert not Quarantine.read(note.put[label]).is_undecided
 
@@ -368,7 +374,7 @@ def test_a_paused_rollback_is_not_resumed_with_a_failed_release(release, is_resu
         task_of(api, "db_v1", slot=1, release="first", created=NOW - 900, seen=NOW - 900),
         task_of(api, "db_v1", number=2, slot=1, release=release, created=NOW - 200, **failed),
     ]
-    labels = GOOD | opened(back=True), quarantine(By.SERVICE)
+    labels = GOOD | opened(back=True), quarantine(QuarantineCause.SERVICE)
     world = world_with(*labels, tasks=tasks, update=UpdateState.PAUSED, update_started=NOW - 201)
     assert bool(actions_of(plan_of(DESIRED, world), WakeUpdater)) == is_resumed
 
@@ -404,6 +410,6 @@ def test_a_rollback_takes_the_former_version_although_it_is_deleted():
     vault = document(2)
     deleted = replace(vault.versions[1], deletion_time=NOW - 100)
     vault = replace(vault, versions={**vault.versions, 1: deleted})
-    secrets = versions("db", GOOD, opened("db_v1") | quarantine(By.FAILURE))
+    secrets = versions("db", GOOD, opened("db_v1") | quarantine(QuarantineCause.FAILURE))
     world = world_of(vault, secrets, [service_of("api", "db_v2")], [])
     assert sent(plan_of(DESIRED, world)) == [["db_v1"]]

@@ -6,33 +6,33 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.decide.rollout.binding.damage import Damage
-from bridge.decide.rollout.exemptions import Gate, Need, passes
+from bridge.decide.rollout.binding.damage import SpecDamage
+from bridge.decide.rollout.exemptions import Gate, Urgency, is_exempt_from
 from tests.house.prose import ROOT
 
 ORDINARY = dict.fromkeys(
     (
         "is_rollback",
         "is_expiring",
-        "has_ended",
-        "leaked",
+        "has_invalid_credential",
+        "has_leaked_credential",
         "damage",
-        "lost",
+        "has_lost_file",
         "is_repair",
         "repair",
-        "ends_outage",
+        "may_end_outage",
         "wanted",
     )
 )
 COLUMNS = {
-    Need.ROLLBACK: {"is_rollback": True},
-    Need.EXPIRING: {"is_expiring": True},
-    Need.ENDED: {"has_ended": True},
-    Need.LEAKED: {"leaked": True},
-    Need.OUTAGE: {"ends_outage": True},
-    Damage.MISSING_FILE: {"damage": Damage.MISSING_FILE, "lost": True},
-    Damage.RETIRED_VERSION: {"damage": Damage.RETIRED_VERSION},
-    Damage.REMOVED_SECRET: {"damage": Damage.REMOVED_SECRET, "lost": True},
+    Urgency.ROLLBACK: {"is_rollback": True},
+    Urgency.EXPIRING: {"is_expiring": True},
+    Urgency.ENDED: {"has_invalid_credential": True},
+    Urgency.LEAKED: {"has_leaked_credential": True},
+    Urgency.OUTAGE: {"may_end_outage": True},
+    SpecDamage.MISSING_FILE: {"damage": SpecDamage.MISSING_FILE, "has_lost_file": True},
+    SpecDamage.RETIRED_VERSION: {"damage": SpecDamage.RETIRED_VERSION},
+    SpecDamage.REMOVED_SECRET: {"damage": SpecDamage.REMOVED_SECRET, "has_lost_file": True},
 }
 
 
@@ -41,14 +41,14 @@ def documented_cells():
     section = (ROOT / "docs/reference/holds.md").read_text().partition("## What passes")[2]
     rows = [line.strip("| ").split(" | ") for line in section.splitlines() if line.startswith("|")]
     for gate, row in zip(Gate, rows[2:], strict=True):
-        for need, cell in zip((*Need, *Damage), row[1:], strict=True):
+        for need, cell in zip((*Urgency, *SpecDamage), row[1:], strict=True):
             yield gate, need, cell
 
 
 @pytest.mark.parametrize(("gate", "need", "cell"), list(documented_cells()))
 def test_a_change_passes_as_documented(gate, need, cell):
     def goes_ahead(**facts):
-        return passes(gate, SimpleNamespace(**ORDINARY | COLUMNS[need] | facts))
+        return is_exempt_from(gate, SimpleNamespace(**ORDINARY | COLUMNS[need] | facts))
 
     expected = {"yes": (True, True), "good": (True, False), "no": (False, False)}
     assert (goes_ahead(is_repair=True), goes_ahead()) == expected[cell]

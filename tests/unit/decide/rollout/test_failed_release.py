@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command, Shell
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
@@ -66,7 +66,7 @@ class Released(QuickService):
 
     @property
     def advice(self):
-        actions = (step.action for step in next_steps(self.db) if step.action)
+        actions = (step.action for step in advice_steps_for(self.db) if step.action)
         return [action.words[2] if isinstance(action, Shell) else action for action in actions]
 
 
@@ -80,7 +80,7 @@ def test_the_update_is_held_with_its_steps(order, history):
     scene.rotate()
     for _ in range(4):  # also between two crashes
         scene.seconds_pass(1)
-        assert scene.db.innermost == Reason.RELEASE_FAILED
+        assert scene.db.root_reason == Reason.RELEASE_FAILED
         assert scene.advice == ["logs", "rollback", Command("retry")]
         assert "docker service logs api" in next_step(scene.db)
         assert exit_code(scene.plan)
@@ -188,7 +188,7 @@ def test_a_failed_restart_holds_an_update_that_may_stop_all_tasks_at_once(parall
     stored["Spec"]["UpdateConfig"]["Parallelism"] = parallelism
     scene.restart()
     scene.rotate()
-    assert (scene.version, scene.db.innermost) == ("db_v1", Reason.RELEASE_FAILED)
+    assert (scene.version, scene.db.root_reason) == ("db_v1", Reason.RELEASE_FAILED)
 
 
 def test_a_restart_does_not_hide_a_failed_release():
@@ -196,7 +196,7 @@ def test_a_restart_does_not_hide_a_failed_release():
     scene.release()
     scene.force()
     scene.rotate()
-    assert (scene.version, scene.db.innermost) == ("db_v1", Reason.RELEASE_FAILED)
+    assert (scene.version, scene.db.root_reason) == ("db_v1", Reason.RELEASE_FAILED)
 
 
 def test_an_operators_rollback_waits_for_retry_too():
@@ -205,7 +205,7 @@ def test_an_operators_rollback_waits_for_retry_too():
     scene.release()
     scene.operator.rollback("db", "db_v1", "")
     scene.seconds_pass(10)
-    assert (scene.version, scene.db.innermost) == ("db_v2", Reason.RELEASE_FAILED)
+    assert (scene.version, scene.db.root_reason) == ("db_v2", Reason.RELEASE_FAILED)
     scene.operator.retry("db", "")
     scene.until(lambda: scene.version == "db_v1", seconds=5)
 
@@ -241,7 +241,7 @@ def test_an_expiring_credential_passes_after_a_warning():
     scene.release()
     scene.until(lambda: Reason.LEASE_ENDING in scene.holds, seconds=200)
     scene.seconds_pass(30)
-    assert (scene.version, scene.db.innermost) == ("db_v1", Reason.RELEASE_FAILED)
+    assert (scene.version, scene.db.root_reason) == ("db_v1", Reason.RELEASE_FAILED)
     scene.until(lambda: scene.version == "db_v2", seconds=15)
 
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
-from bridge.model.swarm.service import STACK
+from bridge.model.stored.marks import QuarantineCause
+from bridge.model.swarm.service import STACK_LABEL
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import FIRST, HASTY, LATE, Cluster
 from tests.support.fakes.store import secrets_of
@@ -115,7 +115,7 @@ def test_a_good_version_outlasts_a_database_that_starts_slowly(monkeypatch):
     stack.cycles_come_to_rest()
     assert (stack.alias, stack.running()) == ("p2", ["p2"] * 6)
     assert (stack.condition.state, bool(stack.version("db_v2").good)) == (State.SYNCED, True)
-    assert not stack.version("db_v2").quarantines(*By)
+    assert not stack.version("db_v2").quarantines(*QuarantineCause)
 
 
 def deployed_while_down(value, action, name, replicas=2):
@@ -281,7 +281,7 @@ class Migration(Removed):
         super().__init__(scales_finished_jobs=True)
         self.swarm.workers["migrate"] = 2
         job = self.swarm.deploy(
-            "migrate", 0, "pause", secrets=self.references(), labels={STACK: "shop"}
+            "migrate", 0, "pause", secrets=self.references(), labels={STACK_LABEL: "shop"}
         )
         self.ids = {"migrate": job}
         self.run()

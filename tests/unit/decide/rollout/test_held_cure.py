@@ -10,7 +10,7 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import RollService
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import GOOD, ROLL
@@ -36,7 +36,9 @@ def plan_after_a_failure(max_services=None, rollout=None, **swarm):
     record = RollRecord(before=(reference("db_v1").write(),), index=5, at="2026-11-03T00:00:00Z")
     failed = {
         f"{ROLL}id-api": record.write(),
-        aside_label("id-api"): Quarantine(By.FAILURE, "t", "it died").write(),
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.FAILURE, "t", "it died"
+        ).write(),
     }
     secrets = [secret_of(1, labels={GOOD: "t"}), secret_of(2, labels=failed), secret_of(3)]
     api = service_of("api", "db_v2", **EARLY, update=UpdateState.PAUSED)

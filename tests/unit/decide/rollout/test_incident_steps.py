@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command, Shell, Write
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, RollRecord
+from bridge.model.stored.marks import QuarantineCause, RollRecord
 from bridge.model.versions.labels import RETIRED
 from tests.support.builders import (
-    BORN,
+    PATH_CREATED,
     desired_of,
     document,
     plan_of,
@@ -20,7 +20,11 @@ from tests.support.builders import (
 )
 from tests.unit.decide.rollout.candidate_scenes import GOOD, quarantine
 
-BAKED = {"vault-bridge.roll.id-api": RollRecord(before=(), index=5, at=BORN, done=BORN).write()}
+BAKED = {
+    "vault-bridge.roll.id-api": RollRecord(
+        before=(), index=5, at=PATH_CREATED, done=PATH_CREATED
+    ).write()
+}
 LOGS = Shell(("docker", "service", "logs", "api"), only_shows=True)
 
 
@@ -35,30 +39,32 @@ def _condition(labels: list[dict[str, str]], **versions: str):
 @pytest.mark.parametrize(
     ("former", "verdict", "first"),
     [
-        (quarantine(By.FAILURE), By.SERVICE, LOGS),
-        (quarantine(By.FAILURE), By.FAILURE, LOGS),
-        ({**BAKED, **quarantine(By.SERVICE)}, By.FAILURE, LOGS),
-        ({**BAKED, **GOOD, RETIRED: BORN}, By.FAILURE, Write(corrects=True)),
+        (quarantine(QuarantineCause.FAILURE), QuarantineCause.SERVICE, LOGS),
+        (quarantine(QuarantineCause.FAILURE), QuarantineCause.FAILURE, LOGS),
+        ({**BAKED, **quarantine(QuarantineCause.SERVICE)}, QuarantineCause.FAILURE, LOGS),
+        ({**BAKED, **GOOD, RETIRED: PATH_CREATED}, QuarantineCause.FAILURE, Write(corrects=True)),
     ],
     ids=["unhealthy before", "never worked", "broken since", "worked until now"],
 )
-def test_without_a_way_back(former: dict[str, str], verdict: By, first: object) -> None:
+def test_without_a_way_back(
+    former: dict[str, str], verdict: QuarantineCause, first: object
+) -> None:
     condition = _condition([former, quarantine(verdict)], api="db_v2")
-    steps = next_steps(condition, Reason.NO_WAY_BACK)
+    steps = advice_steps_for(condition, Reason.NO_WAY_BACK)
     assert steps[0].action == first
     assert Write(corrects=True) in [step.action for step in steps]
 
 
 def test_a_version_that_is_held_back_leads_to_the_broken_service() -> None:
-    labels = [quarantine(By.SERVICE), quarantine(By.FAILURE)]
+    labels = [quarantine(QuarantineCause.SERVICE), quarantine(QuarantineCause.FAILURE)]
     condition = _condition(labels, a_web="db_v1", api="db_v2")
-    assert next_steps(condition, Reason.FAILED_ELSEWHERE)[0].action == LOGS
+    assert advice_steps_for(condition, Reason.FAILED_ELSEWHERE)[0].action == LOGS
 
 
 @pytest.mark.parametrize("was_unused", [False, True])
 def test_a_service_rollback_to_a_version_that_was_declared_unused(was_unused: bool) -> None:
-    former = {**GOOD, RETIRED: BORN} if was_unused else GOOD
-    condition = _condition([former, {**GOOD, **quarantine(By.OPERATOR)}], api="db_v1")
+    former = {**GOOD, RETIRED: PATH_CREATED} if was_unused else GOOD
+    condition = _condition([former, {**GOOD, **quarantine(QuarantineCause.OPERATOR)}], api="db_v1")
     assert condition.reason == Reason.SET_ASIDE
     assert ("db_v1 had been declared unused" in condition.message) == was_unused
-    assert (next_steps(condition)[0].action == Command("resume")) == was_unused
+    assert (advice_steps_for(condition)[0].action == Command("resume")) == was_unused

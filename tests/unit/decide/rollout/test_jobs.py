@@ -7,15 +7,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.decide.preview.forecast import foresee
-from bridge.decide.rollout.judging.records import closed_at
-from bridge.decide.rollout.situations.jobs import left_at_zero
+from bridge.decide.preview.forecast import forecast_changes
+from bridge.decide.rollout.judging.records import last_bake_finished_at
+from bridge.decide.rollout.situations.jobs import scaled_to_zero_message
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.service import Kind
+from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.spec import scaled_to_zero
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step
@@ -34,9 +34,9 @@ from tests.support.builders import (
 )
 from tests.unit.decide.rollout.job_scenes import GOOD, MIGRATE, RECORD, SCALES, at_zero, scene
 
-REPLICATED_JOB = replace(MIGRATE, runs_once=False, kind=Kind.JOB, replicated_job=True)
+REPLICATED_JOB = replace(MIGRATE, runs_once=False, kind=ServiceMode.JOB, replicated_job=True)
 ON_FAILURE = replace(MIGRATE, runs_once=False, may_complete=True, completed=True)
-SCHEDULED = replace(MIGRATE, stack="", forced=True, scheduled=True)
+SCHEDULED = replace(MIGRATE, stack="", was_ever_forced=True, started_by_cronjob=True)
 
 
 def held(*args, **kwargs):
@@ -56,7 +56,7 @@ def test_a_finished_job_is_updated_and_scaled_to_0_in_one_write(service):
 
 def test_a_plan_shows_the_new_count():
     desired, world = scene()
-    (change,) = foresee(desired, world, plan_of(desired, world), Memory(), NOW).changes
+    (change,) = forecast_changes(desired, world, plan_of(desired, world), Memory(), NOW).changes
     assert "scale it to 0" in change.summary
 
 
@@ -110,7 +110,7 @@ def test_an_engine_whose_clock_is_ahead_delays_nothing():
     [
         (MIGRATE, Rollout(), "on_finished_job: scale_to_zero"),
         (MIGRATE, replace(SCALES, services=(ServiceRule("mig*", None, False),)), "scale_to_zero"),
-        (replace(MIGRATE, kind=Kind.JOB), SCALES, "on_finished_job"),
+        (replace(MIGRATE, kind=ServiceMode.JOB), SCALES, "on_finished_job"),
         (
             replace(MIGRATE, runs_once=False, always_restarts=True),
             replace(SCALES, services=(ServiceRule("migrate", ServiceKind.JOB),)),
@@ -127,10 +127,10 @@ def test_a_hold_names_the_key(service, rollout, advice):
 
 NOT_CERTAIN = {
     "on-failure": ON_FAILURE,
-    "health check": replace(MIGRATE, serves=True),
+    "health check": replace(MIGRATE, looks_like_server=True),
     "no stack": replace(MIGRATE, stack=""),
-    "forced": replace(MIGRATE, forced=True),
-    "forced replicated job": replace(REPLICATED_JOB, forced=True, scheduled=True),
+    "forced": replace(MIGRATE, was_ever_forced=True),
+    "forced replicated job": replace(REPLICATED_JOB, was_ever_forced=True, started_by_cronjob=True),
 }
 
 
@@ -170,14 +170,14 @@ def test_a_job_at_0_is_named_with_the_command_that_runs_it(service, count):
 @pytest.mark.parametrize(
     ("fields", "state"),
     [
-        ({"forced_last": True, "scales_to_zero": True}, State.DEGRADED),
+        ({"last_write_forced": True, "scales_to_zero": True}, State.DEGRADED),
         ({}, State.DEGRADED),
         ({"scales_to_zero": True}, State.SYNCED),
     ],
     ids=["just now", "before the latest rotation", "its own key"],
 )
 def test_a_forced_start_that_has_run_nothing_is_reported(fields, state):
-    condition = at_zero(MIGRATE, forced=True, **fields)
+    condition = at_zero(MIGRATE, was_ever_forced=True, **fields)
     assert condition.state == state
     assert "no run has worked" not in condition.message
 
@@ -234,15 +234,15 @@ def test_a_job_gets_a_candidate_after_the_servers(replicas):
 def test_closed_at_is_the_end_of_the_second_of_a_bake(untried, expected):
     done = timestamp(NOW - 500)
     record = RollRecord(before=(), index=1, at=done, done=done, untried=untried)
-    version = scene(labels={RECORD: record.write()})[1].swarm.mirror_by_id["id-db_v1"]
-    assert closed_at(SimpleNamespace(service=MIGRATE, versions=[version])) == expected
+    version = scene(labels={RECORD: record.write()})[1].swarm.version_by_id["id-db_v1"]
+    assert last_bake_finished_at(SimpleNamespace(service=MIGRATE, versions=[version])) == expected
 
 
 @pytest.mark.parametrize(("concurrent", "is_at_zero"), [(0, True), (1, False)])
 def test_a_job_with_completions_is_at_zero_only_if_it_allows_no_task(concurrent, is_at_zero):
     job = replace(MIGRATE, completions=1, desired_tasks=concurrent)
     _, world = scene(job)
-    assert bool(left_at_zero(job, world.swarm)) == is_at_zero
+    assert bool(scaled_to_zero_message(job, world.swarm)) == is_at_zero
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,14 @@ from bridge.model.configuration.desired import Retain, Rollout
 from bridge.model.cycle.actions import Annotate, MintGeneration, RemoveSecret, RollService
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
-from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    quarantine_label_name,
+)
 from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.service import Kind, UpdateState
+from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions import labels
 from tests.support.builders import (
     NOW,
@@ -19,7 +24,6 @@ from tests.support.builders import (
     after,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
@@ -27,6 +31,7 @@ from tests.support.builders import (
     secret_of,
     service_of,
     task_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -58,7 +63,7 @@ from tests.unit.decide.rollout.placement_scenes import (
         ([Node.read(node(1) | {"Status": {"State": "down"}})], {}, True),
         (NODES, {"constraints": ON_PAUSED}, True),
         (NODES, {"constraints": ON_GONE}, True),
-        (NODES, {"kind": Kind.GLOBAL}, True),
+        (NODES, {"kind": ServiceMode.GLOBAL}, True),
         (NODES, {}, False),
         ([PAUSED], {"desired_tasks": 0}, False),
         # What is unknown is not certain.
@@ -66,7 +71,11 @@ from tests.unit.decide.rollout.placement_scenes import (
         (NODES, {"constraints": None}, False),
         (NODES, {"constraints": ("node.future==1", "node.cpus>1")}, False),
         ([Node.read(node(1) | {"Status": {"State": "unknown"}})], {}, False),
-        ([Node.read(shown.only(node(1), shown.NODE))], {"constraints": ("node.ip==::1",)}, False),
+        (
+            [Node.read(shown.filter_fields(node(1), shown.NODE))],
+            {"constraints": ("node.ip==::1",)},
+            False,
+        ),
     ],
 )
 def test_an_update_is_held_only_if_it_is_certain_to_find_no_node(nodes, fields, is_held):
@@ -93,12 +102,14 @@ def test_the_schedulers_error_counts_unless_the_nodes_refute_it(error, constrain
     [
         ("db_v2", {"constraints": ON_PAUSED}, []),
         ("db_v1", {"constraints": ON_PAUSED}, ["api"]),
-        ("db_v2", {"kind": Kind.GLOBAL}, ["api"]),
+        ("db_v2", {"kind": ServiceMode.GLOBAL}, ["api"]),
     ],
 )
 def test_a_rollback_stops_no_task_that_cannot_be_replaced(runs_on, fields, updates):
     api = service_of("api", "db_v2", **fields)
-    rejected = {aside_label(): Quarantine(By.OPERATOR, THEN, "wrong").write()}
+    rejected = {
+        quarantine_label_name(): Quarantine(QuarantineCause.OPERATOR, THEN, "wrong").write()
+    }
     world = world_with(rejected, [api], [task_of(api, runs_on, node=PAUSED.id)])
     assert rolled(plan_of(desired_of("api"), world)) == updates
 
@@ -138,7 +149,7 @@ def test_a_wave_waits_for_it_only_if_it_is_the_only_canary(has_other_canary):
 
 @pytest.mark.parametrize(("runs", "updates"), [(True, ["api"]), (False, ["api", "old"])])
 def test_no_service_waits_on_the_alias_for_one_without_a_node(runs, updates):
-    alias = replace(foreign("db"), labels=alias_labels("default", "db", "", "id-db_v1"))
+    alias = replace(unmanaged_secret("db"), labels=alias_labels("default", "db", "", "id-db_v1"))
     api = service_of("api", "db")
     old = service_of("old", "db", constraints=ON_PAUSED, update=UpdateState.UPDATING)
     tasks = [task_of(api, "db"), task_of(old, "db") if runs else pending(old, "db")]
@@ -150,7 +161,7 @@ def test_no_service_waits_on_the_alias_for_one_without_a_node(runs, updates):
 def blocked_on_the_second():
     """Return a forgotten service that got version 2, and that version's labels."""
     old = service_of("old", "db_v2", constraints=ON_GONE, update=UpdateState.UPDATING)
-    block = Blocked(
+    block = BlockedRollout(
         reason=Reason.CANNOT_BE_SCHEDULED, why=UNSATISFIED, at=THEN, tries=1, seen="", back=False
     )
     return old, GOOD | record("old", "db_v1") | {labels.BLOCKED + old.id: block.write()}
@@ -185,7 +196,7 @@ def test_a_latecomer_that_fails_may_return_to_the_version_it_kept(former, is_set
         secret_of(2, labels=GOOD | record("old", "db_v1")),
     ]
     plan = plan_of(desired_of("old"), world_of(document(2), secrets, [old], [crashed]))
-    assert (aside_label(old.id) in marks(plan)) == is_set_aside
+    assert (quarantine_label_name(old.id) in marks(plan)) == is_set_aside
 
 
 def test_a_block_keeps_no_repair_from_a_service_that_starts_no_task():

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.rollout.binding.damage import Damage
-from bridge.decide.rollout.situations.placement import has_had_no_node, no_node_hold
+from bridge.decide.rollout.binding.damage import SpecDamage
+from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node, no_node_hold
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.placement import NoNode, no_node_for, skipped_nodes
-from bridge.model.swarm.service import Kind
+from bridge.model.swarm.placement import Unschedulable, skipped_nodes, why_unschedulable
+from bridge.model.swarm.service import ServiceMode
 from tests.support.builders import NOW, desired_of, secret_of, service_of, task_of, wanted
 from tests.unit.decide.rollout.damage_scenes import BLOCKED, WEB, rollout_in
 from tests.unit.decide.rollout.placement_scenes import (
@@ -32,7 +32,7 @@ CRASHED = replace(RUNNING, state="failed", desired_state="shutdown", error="exit
 SITUATIONS = {
     "has a task to lose": (replace(API, constraints=ON_PAUSED), RUNNING),
     "has no task": (API, WAITING),
-    "is global": (replace(API, kind=Kind.GLOBAL), RUNNING),
+    "is global": (replace(API, kind=ServiceMode.GLOBAL), RUNNING),
 }
 DEAD = frozenset({"id-db_v1"})
 
@@ -43,9 +43,9 @@ DEAD = frozenset({"id-db_v1"})
         ({}, (), GOOD, []),
         ({}, DEAD, GOOD, ["is global"]),
         ({"back": "it failed"}, (), GOOD, ["has no task", "is global"]),
-        ({"damage": Damage.RETIRED_VERSION}, (), GOOD, ["has no task", "is global"]),
-        ({"damage": Damage.RETIRED_VERSION}, DEAD, GOOD, ["is global"]),
-        ({"damage": Damage.REMOVED_SECRET}, DEAD, GOOD, ["has no task", "is global"]),
+        ({"damage": SpecDamage.RETIRED_VERSION}, (), GOOD, ["has no task", "is global"]),
+        ({"damage": SpecDamage.RETIRED_VERSION}, DEAD, GOOD, ["is global"]),
+        ({"damage": SpecDamage.REMOVED_SECRET}, DEAD, GOOD, ["has no task", "is global"]),
         ({"on_alias": True}, (), {}, []),
         ({"on_alias": True}, (), GOOD, ["has no task"]),
         ({"on_alias": True}, (), record("web", done=THEN), ["has no task"]),
@@ -72,7 +72,7 @@ def test_a_change_goes_ahead_only_where_it_helps(change, ended, newest, goes_ahe
 def test_a_version_waits_for_a_service_that_may_still_give_a_verdict(newest, state, is_excused):
     api = service_of("api", "db_v2", constraints=ON_PAUSED)
     rollout = rollout_in(world_with(newest, [api], [task_of(api, "db_v2", state=state)]))
-    assert has_had_no_node(rollout, rollout.bindings["db"].current) == is_excused
+    assert is_untried_for_lack_of_node(rollout, rollout.bindings["db"].current) == is_excused
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_a_version_waits_for_a_service_that_may_still_give_a_verdict(newest, sta
         ({}, GOOD, [WAITING], True),
         ({}, GOOD, [WAITING, CRASHED, CRASHED], False),
         ({}, record("api", "db_v1"), [WAITING], False),
-        ({"kind": Kind.JOB}, GOOD, [WAITING], False),
+        ({"kind": ServiceMode.JOB}, GOOD, [WAITING], False),
         ({"desired_tasks": 2}, GOOD, [WAITING, RUNNING], False),
         ({}, GOOD, [replace(RUNNING, lost=True)], False),
     ],
@@ -103,7 +103,7 @@ def test_a_task_that_waits_during_a_rollout_degrades_no_other_secret():
     assert rollout_in(world, desired).failure_on("key") is None
 
 
-FULL = NoNode(why=TOO_LARGE, unplaced=True)
+FULL = Unschedulable(why=TOO_LARGE, unplaced=True)
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ FULL = NoNode(why=TOO_LARGE, unplaced=True)
     [
         ({}, [WAITING], FULL),
         ({}, [WAITING, CRASHED, replace(RUNNING, lost=True)], FULL),
-        ({"kind": Kind.JOB}, [WAITING], FULL),
+        ({"kind": ServiceMode.JOB}, [WAITING], FULL),
         ({}, [WAITING, RUNNING], None),
         ({"torn": True}, [WAITING], None),
         ({}, [pending(API, "db_v0", TOO_LARGE)], None),
@@ -120,22 +120,22 @@ FULL = NoNode(why=TOO_LARGE, unplaced=True)
             [pending(API, "db_v1", "no suitable node (1 node not available for new tasks)")],
             None,
         ),
-        ({"kind": Kind.JOB, "constraints": ON_PAUSED}, [CRASHED], None),
-        ({"kind": Kind.GLOBAL}, [replace(RUNNING, node=ACTIVE.id)], None),
-        ({"kind": Kind.GLOBAL}, [replace(RUNNING, desired_state="shutdown")], None),
+        ({"kind": ServiceMode.JOB, "constraints": ON_PAUSED}, [CRASHED], None),
+        ({"kind": ServiceMode.GLOBAL}, [replace(RUNNING, node=ACTIVE.id)], None),
+        ({"kind": ServiceMode.GLOBAL}, [replace(RUNNING, desired_state="shutdown")], None),
     ],
 )
 def test_only_the_present_tasks_show_that_there_is_no_node(fields, tasks, no_node):
-    assert no_node_for(replace(API, **fields), tasks, NODES) == no_node
+    assert why_unschedulable(replace(API, **fields), tasks, NODES) == no_node
 
 
 @pytest.mark.parametrize(
     ("kind", "fields", "is_skipped"),
     [
-        (Kind.GLOBAL, {"on_paused_node": True}, True),
-        (Kind.GLOBAL, {}, False),
-        (Kind.GLOBAL, {"on_paused_node": True, "state": "failed"}, False),
-        (Kind.REPLICATED, {"on_paused_node": True}, False),
+        (ServiceMode.GLOBAL, {"on_paused_node": True}, True),
+        (ServiceMode.GLOBAL, {}, False),
+        (ServiceMode.GLOBAL, {"on_paused_node": True, "state": "failed"}, False),
+        (ServiceMode.REPLICATED, {"on_paused_node": True}, False),
     ],
 )
 def test_swarm_skips_only_a_global_services_paused_nodes(kind, fields, is_skipped):
@@ -145,15 +145,15 @@ def test_swarm_skips_only_a_global_services_paused_nodes(kind, fields, is_skippe
 
 
 def test_a_global_service_gets_its_first_version():
-    rollout = rollout_in(world_with(GOOD, [service_of("api", kind=Kind.GLOBAL)]))
+    rollout = rollout_in(world_with(GOOD, [service_of("api", kind=ServiceMode.GLOBAL)]))
     assert (len(rollout.ready), rollout.holds) == (1, [])
 
 
 def test_a_server_needs_a_node_even_before_it_has_a_task():
-    assert no_node_for(API, [], [PAUSED]).unplaced
+    assert why_unschedulable(API, [], [PAUSED]).unplaced
 
 
 def test_the_cause_names_only_nodes_that_fit_and_only_a_few():
     nodes = [replace(ACTIVE, unavailable="drained"), *[PAUSED] * 5]
-    why = no_node_for(replace(API, constraints=ON_PAUSED), [], nodes).why
+    why = why_unschedulable(replace(API, constraints=ON_PAUSED), [], nodes).why
     assert (why.count(ACTIVE.name), why.count(PAUSED.name), "2 more" in why) == (0, 3, True)

@@ -5,8 +5,8 @@ from itertools import pairwise
 
 import pytest
 
-from bridge.model.stored.marks import By
-from bridge.model.swarm.fingerprint import frame_of
+from bridge.model.stored.marks import QuarantineCause
+from bridge.model.swarm.fingerprint import template_hash_without_secrets
 from tests.days.day import Day
 from tests.days.rows import CHECKS, Row
 from tests.days.shown import Sidecar
@@ -34,7 +34,7 @@ def confirmed_at(day):
 
 
 def newest(day):
-    return day.bridge.look().mirrors_of("default", "db")[0]
+    return day.bridge.look().versions_of("default", "db")[0]
 
 
 def database_is_away(day, seconds):
@@ -115,7 +115,7 @@ def test_a_final_verdict_survives_a_later_outage():
     database_is_away(day, 100)
     run(day, 400)
     assert sent(day) == ["db2", "db1"]
-    assert newest(day).quarantines(By.FAILURE)
+    assert newest(day).quarantines(QuarantineCause.FAILURE)
 
 
 def test_one_crash_of_an_old_task_brings_no_wrong_value_back():
@@ -131,15 +131,15 @@ def test_a_much_later_outage_costs_healthy_tasks_no_try():
     tries = len(sent(day))
     run(day, 500)
     assert len(sent(day)) == tries > 1
-    assert newest(day).quarantines(By.FAILURE)
+    assert newest(day).quarantines(QuarantineCause.FAILURE)
     assert day.record.seconds["api"][-1].works
 
 
 def test_tries_that_end_without_a_verdict_do_not_blame_the_version(monkeypatch):
-    monkeypatch.setattr("bridge.decide.rollout.judging.recovery.MOST_ON_HEALTHY", 0)
+    monkeypatch.setattr("bridge.decide.rollout.judging.recovery.MAX_TRIES_ON_HEALTHY_SERVICE", 0)
     day = day_of("away-15s", 200)
     assert sent(day) == ["db2", "db1"]
-    (why,) = newest(day).quarantines(By.SERVICE).values()
+    (why,) = newest(day).quarantines(QuarantineCause.SERVICE).values()
     assert "only `retry` starts another" in why
 
 
@@ -160,7 +160,7 @@ def test_an_operators_rollback_ends_the_tries():
 
 
 def test_the_pause_grows_only_after_the_short_ones(monkeypatch):
-    monkeypatch.setattr("bridge.decide.rollout.judging.recovery.SHORT_PAUSES", 2)
+    monkeypatch.setattr("bridge.decide.rollout.judging.recovery.TRIES_BEFORE_BACKOFF", 2)
     day = day_of("away-9m", 300)
     times = [update.at for update in day.record.updates if update.after == ("db2",)]
     assert [(b - a) // 10 * 10 for a, b in pairwise(times)] == [30, 60, 60, 120]
@@ -169,9 +169,9 @@ def test_the_pause_grows_only_after_the_short_ones(monkeypatch):
 def test_the_template_hash_of_an_earlier_release_is_still_known():
     day = day_of("force", -1)
     (service,) = day.bridge.look().services
-    stored = frame_of(day.bridge.swarm.service(service.id)["Spec"])
-    assert service.has_frame(stored)
-    assert not replace(service, forced_frame="another").has_frame(stored)
+    stored = template_hash_without_secrets(day.bridge.swarm.service(service.id)["Spec"])
+    assert service.matches_template_hash(stored)
+    assert not replace(service, forced_template_hash="another").matches_template_hash(stored)
 
 
 @pytest.mark.parametrize("seconds", [0, 86400])
@@ -194,7 +194,7 @@ def test_a_verdict_for_all_services_is_revised_only_once():
     run(day, 8)
     writes = len(day.bridge.swarm.writes)
     run(day, 30)
-    assert newest(day).quarantines(By.SERVICE)
+    assert newest(day).quarantines(QuarantineCause.SERVICE)
     assert len(day.bridge.swarm.writes) - writes <= 2
 
 
@@ -220,7 +220,7 @@ def test_the_next_generation_waits_for_the_proof_of_a_suspect():
     service = "3-tasks,rollback,3-attempts,check-30-10-10,one-probe,pool-12m"
     day = day_of(f"{service},role,wrong,second-key,scaling", 2400)
     assert sent(day)[-3:] == ["db1+key2", "db3+key2", "db1+key2"]
-    assert day.bridge.look().mirrors_of("default", "key")[0].good
+    assert day.bridge.look().versions_of("default", "key")[0].good
 
 
 def test_a_leak_ends_although_deploys_let_no_task_start():

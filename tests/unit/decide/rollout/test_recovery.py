@@ -5,11 +5,11 @@ from itertools import pairwise
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command, Write
 from bridge.model.configuration.desired import ServiceKind
-from bridge.model.stored.marks import By, aside_label
-from bridge.report.status.messages import words_of
+from bridge.model.stored.marks import QuarantineCause, quarantine_label_name
+from bridge.report.status.messages import message_and_step_lines
 from tests.support.fakes import POISON, Failing
 from tests.support.one_service import OneService
 
@@ -35,7 +35,7 @@ def tries(scene):
 
 
 def blame(scene):
-    mark = scene.version(2).aside_for(scene.api)
+    mark = scene.version(2).quarantine_for(scene.api)
     return mark and mark.by
 
 
@@ -66,12 +66,12 @@ def test_the_pause_stays_short_and_a_bad_value_then_fails_with_a_prompt_rollback
     assert len(pauses) == 4
     assert all(0 <= got - want <= 10 for got, want in zip(pauses, (30, 60, 60, 60), strict=True))
     database_is_back(scene)
-    scene.until(lambda: blame(scene) == By.FAILURE, 100)
+    scene.until(lambda: blame(scene) == QuarantineCause.FAILURE, 100)
     scene.until(lambda: scene.up == ["db1"], 12)
     sent = len(scene.sent)
     scene.clock.now += 3600
     scene.seconds_pass(20)
-    assert (len(scene.sent), blame(scene)) == (sent, By.FAILURE)
+    assert (len(scene.sent), blame(scene)) == (sent, QuarantineCause.FAILURE)
 
 
 def test_status_says_when_the_next_try_comes_and_retry_starts_it_outside_a_window():
@@ -80,11 +80,11 @@ def test_status_says_when_the_next_try_comes_and_retry_starts_it_outside_a_windo
     for _ in range(8):
         scene.seconds_pass(1)
         code, condition = scene.status()
-        actions = [step.action for step in next_steps(condition)]
+        actions = [step.action for step in advice_steps_for(condition)]
         assert code
         assert "may lie elsewhere" in condition.message
         assert "tried again at 20" in condition.message
-        assert " ".join(words_of(condition)).count("tried again at 20") == 1
+        assert " ".join(message_and_step_lines(condition)).count("tried again at 20") == 1
         assert Command("retry") in actions
         assert Write() not in actions
     database_is_back(scene, "db1")
@@ -106,8 +106,8 @@ def release(scene):
 def mark_as_an_earlier_release(scene):
     version = scene.version(2)
     raw = scene.swarm.secret(version.id)
-    mark = replace(version.aside_for(scene.api), tries=None)
-    raw["Spec"]["Labels"][aside_label(scene.api)] = mark.write()
+    mark = replace(version.quarantine_for(scene.api), tries=None)
+    raw["Spec"]["Labels"][quarantine_label_name(scene.api)] = mark.write()
     scene.swarm.set_secret_labels(
         version.id, raw["Version"]["Index"], version.docker_name, raw["Spec"]["Labels"]
     )
@@ -190,7 +190,7 @@ def test_a_rollback_that_swarm_undoes_stops_no_task_once_the_database_is_back(se
 
 def test_a_verdict_of_an_earlier_release_starts_no_try_when_the_former_version_fails():
     scene = in_an_outage(seconds=2)
-    scene.until(lambda: blame(scene) == By.FAILURE, 10)
+    scene.until(lambda: blame(scene) == QuarantineCause.FAILURE, 10)
     mark_as_an_earlier_release(scene)
     scene.seconds_pass(60)
     assert len(tries(scene)) == 1

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.plan import Plan
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
@@ -25,7 +25,9 @@ GOOD = {"vault-bridge.good": "2026-11-20T00:00:00Z"}
 LABEL = f"{ROLL}id-api"
 ROLLED = {LABEL: RollRecord(before=(), index=1, at="t", done="t").write()}
 REPAIRED = {LABEL: '{"at": "t", "done": "t", "repairs": true}'}
-BY_HAND = {aside_label("id-api"): Quarantine(By.OPERATOR, "t", "by hand").write()}
+BY_HAND = {
+    quarantine_label_name("id-api"): Quarantine(QuarantineCause.OPERATOR, "t", "by hand").write()
+}
 DONE = UpdateState.ROLLBACK_COMPLETED
 
 
@@ -54,7 +56,7 @@ def rolls(planned: Plan) -> list[str]:
 def marked(planned: Plan) -> list[str]:
     """Return the versions that a plan quarantines."""
     notes = actions_of(planned, Annotate)
-    return [note.docker_name for note in notes if aside_label("id-api") in note.put]
+    return [note.docker_name for note in notes if quarantine_label_name("id-api") in note.put]
 
 
 @pytest.mark.parametrize(
@@ -84,7 +86,9 @@ def test_rollback_of_a_deploy_quarantines_no_older_version() -> None:
 def test_second_manual_rollback_withdraws_the_first() -> None:
     forward = plan("db_v2", left="db_v1", first=ROLLED, second=ROLLED | BY_HAND)
     assert (marked(forward), rolls(forward)) == ([], [])
-    assert [note.drop for note in actions_of(forward, Annotate)] == [{aside_label("id-api")}]
+    assert [note.drop for note in actions_of(forward, Annotate)] == [
+        {quarantine_label_name("id-api")}
+    ]
 
 
 def test_a_service_that_was_rolled_back_to_no_reference_has_not_lost_it() -> None:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command
 from bridge.model.configuration.desired import (
     Content,
@@ -130,7 +130,7 @@ def test_a_broken_spec_is_repaired_or_its_step_lifts_the_hold(hold, damage):
     shop.seconds_pass(12)
     assert_degraded(shop, cause)
     assert shop.spec == broken
-    assert isinstance(next_steps(shop.db)[0].action, Command)
+    assert isinstance(advice_steps_for(shop.db)[0].action, Command)
     shop.swarm.sick.clear()
     shop.follow_the_step()
     assert shop.spec == shop.running == {"db_v3" if hold is newer_is_paused else "db_v2"}
@@ -246,7 +246,7 @@ def test_a_window_hides_no_crash_loop_on_an_intact_spec():
     shop.swarm.rejected.add("p2")
     shop.seconds_pass(12)
     assert_degraded(shop, None)
-    assert next_steps(shop.db)[0].action.only_shows
+    assert advice_steps_for(shop.db)[0].action.only_shows
     shop.follow_the_step()
     assert shop.running == {"db_v3"}
 
@@ -267,7 +267,7 @@ def test_a_repair_outlasts_a_crash_after_its_record_and_the_held_version_follows
     shop.restart()
     shop.runs()
     assert (shop.running, shop.db.reason) == ({"db_v2"}, Reason.NEEDS_APPROVAL)
-    assert shop.look().mirror_by_id[shop.id_of("db_v2")].has_baked(shop.api)
+    assert shop.look().version_by_id[shop.id_of("db_v2")].has_baked(shop.api)
     shop.follow_the_step()
     assert (shop.running, shop.db.state) == ({"db_v3"}, State.SYNCED)
 
@@ -285,7 +285,7 @@ def test_a_removed_secret_keeps_no_credential_away_or_is_named(has_value):
     removed_secret(shop)
     if not has_value:
         shop.vault.destroy("db", 2)
-    shop.vault.leases.revoked(shop.look().mirror_by_id[shop.id_of("mq_v1")].leased.lease)
+    shop.vault.leases.revoke_as_admin(shop.look().version_by_id[shop.id_of("mq_v1")].leased.lease)
     shop.restart()
     shop.seconds_pass(30)
     if has_value:
@@ -294,6 +294,6 @@ def test_a_removed_secret_keeps_no_credential_away_or_is_named(has_value):
     mq = shop.plan.conditions[1]
     assert (mq.state, mq.cause) == (State.DEGRADED, Reason.SWARM_REFUSED)
     assert "db_v1" in mq.message
-    assert next_steps(mq)[0].action.words == ("vault-bridge", "status", "db")
+    assert advice_steps_for(mq)[0].action.words == ("vault-bridge", "status", "db")
     shop.follow_the_step()
     assert shop.running == {"db_v3", "mq_v2"}

@@ -10,7 +10,7 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.by_version import by_version
+from bridge.model.swarm.by_version import with_version_ids
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -38,7 +38,7 @@ def test_the_harm_of_an_earlier_try_does_not_excuse_the_version(crashed_on, was_
         task_of(api, "db", number=2, slot=1, state="starting", created=NOW - 1),
     ]
     world = world_of(document(2), [*secrets, alias], [api], tasks)
-    world = replace(world, swarm=by_version(world.swarm))
+    world = replace(world, swarm=with_version_ids(world.swarm))
     desired = desired_of(secrets=[replace(wanted("db", "api"), aliases=(("", "db"),))])
     (note,) = (note for note in actions_of(plan_of(desired, world), Annotate) if RECORD in note.put)
     assert RollRecord.read(note.put[RECORD]).unhealthy == was_unhealthy

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.step import move_services
+from bridge.decide.rollout.step import plan_rollouts
 from bridge.decide.versions.target import find_target
 from bridge.errors import Exit
 from bridge.model.cycle.actions import Annotate, WakeUpdater
@@ -13,17 +13,23 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, Tries
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    RollRecord,
+    UndecidedTries,
+)
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
 from bridge.report.next_step import next_step
 from bridge.report.status.exits import exit_code
 from tests.support.builders import (
-    LIVES,
     NOW,
     PATH,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     desired_of,
     document,
@@ -51,7 +57,7 @@ from tests.unit.decide.rollout.candidate_scenes import (
 )
 
 BLOCKED = {
-    "vault-bridge.blocked.id-api": Blocked(
+    "vault-bridge.blocked.id-api": BlockedRollout(
         reason=Reason.IMAGE_MISSING, why="no image", at=timestamp(NOW), back=True
     ).write()
 }
@@ -60,7 +66,7 @@ DEFERRED = {
         before=(), index=1, at="t", done="t", untried=True
     ).write()
 }
-FAILED = quarantine(By.FAILURE) | rolled("db_v1")
+FAILED = quarantine(QuarantineCause.FAILURE) | rolled("db_v1")
 CONFIRMED = Memory(vanished={"id-db_v1": NOW - 5})
 
 
@@ -82,7 +88,14 @@ def without_tasks(world):
         (Phase.DEFERRED, GOOD, DEFERRED, "db_v2", {"desired_tasks": 0}, False),
         (Phase.BLOCKED, GOOD, BLOCKED, "db_v1", {}, False),
         (Phase.FAILED, GOOD, rolled("db_v1"), "db_v2", DIED, False),
-        (Phase.FAILED, quarantine(By.FAILURE), quarantine(By.FAILURE), "db_v2", {}, False),
+        (
+            Phase.FAILED,
+            quarantine(QuarantineCause.FAILURE),
+            quarantine(QuarantineCause.FAILURE),
+            "db_v2",
+            {},
+            False,
+        ),
         (Phase.ROLLING_BACK, GOOD, FAILED, "db_v2", DIED, False),
         (Phase.ROLLING_BACK, GOOD | rolled(back=True), FAILED, "db_v1", MOVES, True),
         (
@@ -100,7 +113,10 @@ def test_the_plan_carries_the_phase(phase, first, second, on, service, in_flight
     assert (plan.rollouts["api"].phase, plan.rollouts["api"].in_flight) == (phase, in_flight)
 
 
-@pytest.mark.parametrize(("by", "code"), [(By.FAILURE, Exit.ROLL_FAILED), (By.OPERATOR, Exit.HELD)])
+@pytest.mark.parametrize(
+    ("by", "code"),
+    [(QuarantineCause.FAILURE, Exit.ROLL_FAILED), (QuarantineCause.OPERATOR, Exit.HELD)],
+)
 def test_an_inconsistent_read_does_not_hide_a_quarantine(by, code):
     secrets, api = versions("db", GOOD, quarantine(by)), service_of("api", "db_v1", torn=True)
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [api]))
@@ -111,7 +127,11 @@ def test_an_inconsistent_read_does_not_hide_a_quarantine(by, code):
 @pytest.mark.parametrize("torn", [False, True])
 @pytest.mark.parametrize(
     ("by", "code"),
-    [(By.FAILURE, Exit.ROLL_FAILED), (By.SUSPECT, Exit.ROLL_FAILED), (By.SERVICE, Exit.HELD)],
+    [
+        (QuarantineCause.FAILURE, Exit.ROLL_FAILED),
+        (QuarantineCause.SUSPECT, Exit.ROLL_FAILED),
+        (QuarantineCause.SERVICE, Exit.HELD),
+    ],
 )
 def test_a_failure_counts_before_its_rollback_is_sent(by, code, torn):
     secrets = versions("db", GOOD, quarantine(by) | rolled("db_v1"))
@@ -122,7 +142,9 @@ def test_a_failure_counts_before_its_rollback_is_sent(by, code, torn):
 def suspected_by_api(first=GOOD, second=(), on="db_v1", **api):
     services = [service_of("api", on, **api), service_of("web", "db_v1")]
     return world_of(
-        document(2), versions("db", first, quarantine(By.SUSPECT) | dict(second)), services
+        document(2),
+        versions("db", first, quarantine(QuarantineCause.SUSPECT) | dict(second)),
+        services,
     )
 
 
@@ -138,7 +160,7 @@ def reason_of_web(world, memory=Memory()):
         suspected_by_api(GOOD | rolled(back=True), **DIED),
         suspected_by_api(second=BLOCKED),
         suspected_by_api(runs_once=True),
-        suspected_by_api(second=quarantine(By.SUSPECT, tried=True)),
+        suspected_by_api(second=quarantine(QuarantineCause.SUSPECT, tried=True)),
     ],
     ids=["unhealthy", "fails after its rollback", "blocked", "job", "has had its try"],
 )
@@ -180,18 +202,18 @@ def test_a_rollback_does_not_wait_for_a_vault_that_is_down():
 
 
 def test_revoked_credential_is_never_a_rollback_target():
-    plan = rollback_to(Gone(), CONFIRMED, labels=quarantine(By.SERVICE))
+    plan = rollback_to(Gone(), CONFIRMED, labels=quarantine(QuarantineCause.SERVICE))
     assert (sent(plan), reason_of_api(plan)) == ([], Reason.NO_WAY_BACK)
 
 
-@pytest.mark.parametrize("other", [quarantine(By.SUSPECT), {}])
+@pytest.mark.parametrize("other", [quarantine(QuarantineCause.SUSPECT), {}])
 def test_a_suspect_that_replaces_an_expiring_credential_waits_for_nothing(other):
     secrets = [
         generation_secret(1),
-        generation_secret(2, good=False, labels=quarantine(By.SUSPECT)),
+        generation_secret(2, good=False, labels=quarantine(QuarantineCause.SUSPECT)),
     ]
     secrets += versions("key", GOOD, other)
-    api, lives = service_of("api", "db_v1", "key_v1"), {ROLE: LIVES, KEY: document(2)}
+    api, lives = service_of("api", "db_v1", "key_v1"), {ROLE: ROLE_TTLS, KEY: document(2)}
     world = leased_world(secrets, [api], {"db_v1": seen(life(left=100.0, age=5900.0))}, lives=lives)
     desired = desired_of(secrets=[wanted("key", "api", path=KEY), leased("api")])
     assert sent(plan_of(desired, without_tasks(world))) == [["db_v2"]]
@@ -204,7 +226,7 @@ def test_forces_adds_a_notice_only_for_an_expiring_credential(expiring):
     target = find_target(desired.secrets[0], desired.instance, world, Memory(), NOW)
     target = replace(target, urgent={"id-db_v1": "db_v1 expires"} if expiring else {})
     context = Context(desired, world, Memory(), NOW)
-    (rollout,) = move_services([target], frozenset(), context).users["db"]
+    (rollout,) = plan_rollouts([target], frozenset(), context).users["db"]
     assert rollout.forces(rollout.bindings["db"], "it is held") is expiring
     notices = [(notice.secret, notice.service, notice.reason) for notice in rollout.notices]
     assert notices == ([("db", "api", Reason.FORCED_BY_EXPIRY)] if expiring else [])
@@ -251,7 +273,9 @@ def test_a_rollback_of_this_cycle_counts_among_the_services_under_way():
     assert hold.message.endswith("max_in_flight is 1, and 2 services are under way")
 
 
-@pytest.mark.parametrize(("keys", "by"), [((GOOD,), By.SERVICE), ((GOOD, {}), By.SUSPECT)])
+@pytest.mark.parametrize(
+    ("keys", "by"), [((GOOD,), QuarantineCause.SERVICE), ((GOOD, {}), QuarantineCause.SUSPECT)]
+)
 def test_a_version_gets_another_try_if_the_cure_of_an_unhealthy_service_may_be_waiting(keys, by):
     record = RollRecord(before=(), index=1, at="t", unhealthy=True)
     db = versions("db", GOOD, {"vault-bridge.roll.id-api": record.write()})
@@ -262,7 +286,7 @@ def test_a_version_gets_another_try_if_the_cure_of_an_unhealthy_service_may_be_w
 def test_the_replacement_of_a_dead_credential_joins_the_open_rollout():
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     secrets += versions("key", GOOD, rolled("key_v1"))
-    api, lives = service_of("api", "db_v1", "key_v2", **DIED), {ROLE: LIVES, KEY: document(2)}
+    api, lives = service_of("api", "db_v1", "key_v2", **DIED), {ROLE: ROLE_TTLS, KEY: document(2)}
     world = leased_world(secrets, [api], {"db_v1": seen(Gone())}, lives=lives)
     desired = desired_of(secrets=[wanted("key", "api", path=KEY), leased("api")])
     plan = plan_of(desired, without_tasks(world), CONFIRMED)
@@ -292,12 +316,14 @@ def test_the_replacements_of_two_dead_credentials_wait_for_the_longer_damping():
     ("is_late", "reason"), [(True, Reason.TRIED_ALONE), (False, Reason.NEW_VERSION)]
 )
 def test_a_verdict_that_was_withdrawn_late_still_protects_healthy_services(is_late, reason):
-    tries = Tries(frame="before a release", at=timestamp(NOW - 5), is_late=is_late)
-    world = suspected_by_api(second=quarantine(By.SERVICE, tries=tries))
+    tries = UndecidedTries(frame="before a release", at=timestamp(NOW - 5), is_late=is_late)
+    world = suspected_by_api(second=quarantine(QuarantineCause.SERVICE, tries=tries))
     assert reason_of_web(without_tasks(world)) == reason
 
 
-@pytest.mark.parametrize(("former", "in_flight"), [(GOOD, False), (quarantine(By.FAILURE), True)])
+@pytest.mark.parametrize(
+    ("former", "in_flight"), [(GOOD, False), (quarantine(QuarantineCause.FAILURE), True)]
+)
 def test_an_update_without_a_record_takes_a_place_only_if_it_leaves_a_failure(former, in_flight):
     api = service_of("api", "db_v1", previous=frozenset({"id-db_v2"}), **MOVES)
     plan = plan_of(desired_of("api"), world_of(document(2), versions("db", GOOD, former), [api]))

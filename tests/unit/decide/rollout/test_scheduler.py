@@ -6,15 +6,15 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.swarm.service import UpdateState
-from bridge.model.versions.labels import AT_ONCE
+from bridge.model.versions.labels import REVOKE_AT_ONCE
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    LIVES,
     NOW,
     PATH,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     desired_of,
     document,
@@ -42,7 +42,7 @@ def rolling(service: str, secret: str = "db") -> dict[str, str]:
     return {f"vault-bridge.roll.id-{service}": RollRecord(before=before, index=5, at="t").write()}
 
 
-FAILED = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "it died").write()}
+FAILED = {"vault-bridge.aside.id-api": Quarantine(QuarantineCause.FAILURE, "t", "it died").write()}
 
 
 def two_secrets(labels: dict[str, str], *, web: str = "key_v1", paused: bool = True) -> Plan:
@@ -92,22 +92,22 @@ def beside_another_rollout(first: dict[str, str], *, api: str = "db_v1") -> Plan
         services.append(service_of(name, held, **EARLY))
         tasks.append(task_of(services[-1], held, state="running" if "v1" in held else "starting"))
     entries = [leased("api", "jobs"), wanted("key", "web", path=KEY)]
-    world = leased_world(secrets, services, lives={ROLE: LIVES, KEY: document(2)}, tasks=tasks)
+    world = leased_world(secrets, services, lives={ROLE: ROLE_TTLS, KEY: document(2)}, tasks=tasks)
     return plan_of(desired_of(secrets=entries, rollout=Rollout(bake=2.0)), world)
 
 
 def test_only_a_leaked_credential_is_replaced_beside_an_ordinary_rollout() -> None:
     assert rolls(beside_another_rollout({})) == []
-    assert rolls(beside_another_rollout({AT_ONCE: "now"})) == ["api"]
+    assert rolls(beside_another_rollout({REVOKE_AT_ONCE: "now"})) == ["api"]
 
 
 def test_services_leave_a_leaked_credential_in_turn() -> None:
-    assert rolls(beside_another_rollout({AT_ONCE: "now"}, api="db_v2")) == []
+    assert rolls(beside_another_rollout({REVOKE_AT_ONCE: "now"}, api="db_v2")) == []
 
 
 def test_healthy_services_are_rolled_back_in_turn() -> None:
     """With ``on_failure: all`` they leave a version that failed elsewhere, which is not urgent."""
-    everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "it died").write()}
+    everywhere = {"vault-bridge.aside": Quarantine(QuarantineCause.FAILURE, "t", "it died").write()}
     labels = {**rolling("api"), **rolling("web"), **everywhere}
     services = [service_of(name, "db_v2", **EARLY) for name in ("api", "web")]
     world = world_of(document(2), [secret_of(1), secret_of(2, labels=labels)], services)
@@ -122,7 +122,7 @@ def test_failed_service_that_waits_for_the_next_version_is_not_in_flight() -> No
 
     The failure is recorded once, not in every cycle.
     """
-    everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "it died").write()}
+    everywhere = {"vault-bridge.aside": Quarantine(QuarantineCause.FAILURE, "t", "it died").write()}
     api = service_of("api", "db_v2", **EARLY, update=UpdateState.PAUSED)
     first = service_of("first", "db_v1", **EARLY)
     died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")

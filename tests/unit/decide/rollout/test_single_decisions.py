@@ -8,10 +8,16 @@ from bridge.model.configuration.desired import FileFields, Rollout
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
-from bridge.model.stored.marks import By, Quarantine, RollRecord, Tries, aside_label
-from bridge.model.swarm.by_version import by_version
+from bridge.model.stored.marks import (
+    Quarantine,
+    QuarantineCause,
+    RollRecord,
+    UndecidedTries,
+    quarantine_label_name,
+)
+from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.service import UpdateState
-from bridge.model.swarm.spec import moved
+from bridge.model.swarm.spec import references_after_swap
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import RESTARTS, ROLL
 from tests.support.builders import (
@@ -21,11 +27,11 @@ from tests.support.builders import (
     after,
     desired_of,
     document,
-    foreign,
     plan_of,
     reference,
     service_of,
     task_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -41,7 +47,7 @@ from tests.unit.decide.rollout.candidate_scenes import (
 from tests.unit.decide.services.unstarted_scenes import opened
 
 DESIRED = desired_of("api")
-MARK = aside_label("id-api")
+MARK = quarantine_label_name("id-api")
 RECORD = ROLL + "id-api"
 CRASHED = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
 
@@ -57,11 +63,11 @@ def written(plan, docker_name):
 
 def plan_on_alias(secrets, services, tasks=None):
     """Plan one rollout at a time, while the alias ``db`` holds version 1."""
-    alias = replace(foreign("db"), labels=alias_labels("default", "db", "", "id-db_v1"))
+    alias = replace(unmanaged_secret("db"), labels=alias_labels("default", "db", "", "id-db_v1"))
     world = world_of(document(len(secrets)), [*secrets, alias], services, tasks)
     secret = replace(wanted("db"), aliases=(("", "db"),))
     desired = desired_of(secrets=[secret], rollout=Rollout(bake=2.0, max_in_flight=1))
-    return plan_of(desired, replace(world, swarm=by_version(world.swarm)))
+    return plan_of(desired, replace(world, swarm=with_version_ids(world.swarm)))
 
 
 def test_services_that_never_had_a_good_version_leave_the_alias_in_turn():
@@ -85,7 +91,9 @@ def test_the_bridges_own_rollback_to_the_alias_is_no_deploy(rollback_index, is_b
 def test_a_verdict_is_final_once_a_later_task_has_stayed_up_on_the_former_version():
     api = service_of("api", "db_v1", update_started=NOW - 3000)
     at = timestamp(NOW - 3000)
-    mark = Quarantine(By.FAILURE, at, "it died", tries=Tries(frame=api.frame, at=at))
+    mark = Quarantine(
+        QuarantineCause.FAILURE, at, "it died", tries=UndecidedTries(frame=api.frame, at=at)
+    )
     task = task_of(api, "db_v1", created=NOW - 2990, seen=NOW - 2980)
     world = world_of(document(2), versions("db", GOOD, {MARK: mark.write()}), [api], [task])
     assert Quarantine.read(written(plan_of(DESIRED, world), "db_v2")[MARK]).is_final
@@ -93,7 +101,7 @@ def test_a_verdict_is_final_once_a_later_task_has_stayed_up_on_the_former_versio
 
 @pytest.mark.parametrize("everywhere", [False, True])
 def test_only_a_services_own_mark_says_that_the_version_failed_on_it(everywhere):
-    secrets = versions("db", GOOD, quarantine(By.FAILURE, everywhere=everywhere))
+    secrets = versions("db", GOOD, quarantine(QuarantineCause.FAILURE, everywhere=everywhere))
     plan = plan_of(DESIRED, world_of(document(2), secrets, [service_of("api", "db_v1")]))
     (service,) = plan.conditions[0].services
     assert service.reason == Reason.ROLL_FAILED
@@ -105,7 +113,7 @@ def test_a_version_is_the_next_baseline_from_the_cycle_that_ends_its_bake(second
     api = service_of("api", "db_v2", update=UpdateState.COMPLETED)
     world = world_of(document(3), versions("db", GOOD, opened("db_v1"), {}), [api])
     plan, _ = after(DESIRED, world, *range(seconds + 1))
-    assert RollRecord.read(written(plan, "db_v3")[RECORD]).before_ids == {baseline}
+    assert RollRecord.read(written(plan, "db_v3")[RECORD]).baseline_ids == {baseline}
 
 
 @pytest.mark.parametrize(("record", "updates"), [(rolled(done="t"), [["db_v1"]]), ({}, [])])
@@ -113,26 +121,28 @@ def test_a_deleted_version_is_a_rollback_target_only_for_those_who_had_it(record
     vault = document(2)
     deleted = replace(vault.versions[1], deletion_time=NOW - 100)
     vault = replace(vault, versions={**vault.versions, 1: deleted})
-    secrets = versions("db", GOOD | record, quarantine(By.FAILURE))
+    secrets = versions("db", GOOD | record, quarantine(QuarantineCause.FAILURE))
     world = world_of(vault, secrets, [service_of("api", "db_v2")], [])
     assert sent(plan_of(DESIRED, world)) == updates
 
 
 def test_a_rollback_adds_no_file_that_was_configured_meanwhile():
-    secrets = versions("db", GOOD, quarantine(By.FAILURE))
+    secrets = versions("db", GOOD, quarantine(QuarantineCause.FAILURE))
     world = world_of(document(2), secrets, [service_of("api", "db_v2")], [])
     desired = desired_of(secrets=[wanted("db", "api", file=FileFields("other"))])
     (update,) = actions_of(plan_of(desired, world), RollService)
-    assert list(moved([reference("db_v2").write()], *update.swaps)) == [reference("db_v1").write()]
+    assert list(references_after_swap([reference("db_v2").write()], *update.swaps)) == [
+        reference("db_v1").write()
+    ]
 
 
 def test_a_suspect_stays_one_while_another_secret_may_repair_the_service():
-    suspect = opened("db_v1", unhealthy=True) | quarantine(By.SUSPECT)
+    suspect = opened("db_v1", unhealthy=True) | quarantine(QuarantineCause.SUSPECT)
     secrets = [*versions("db", GOOD, suspect, {}), *versions("key", GOOD, {})]
     api = service_of("api", "db_v2", "key_v1", update=UpdateState.PAUSED)
     world = world_of({PATH: document(3), KEY: document(2)}, secrets, [api], [])
     labels = suspect | written(plan_of(BOTH, world), "db_v2")
-    assert Quarantine.read(labels[MARK]).by == By.SUSPECT
+    assert Quarantine.read(labels[MARK]).by == QuarantineCause.SUSPECT
 
 
 def test_a_failed_job_blames_no_version_on_which_a_server_runs():
@@ -156,9 +166,9 @@ def test_a_restart_is_noted_only_on_a_version_that_the_service_has(held):
 
 def test_a_hand_made_secret_stays_beside_the_file_that_the_service_has():
     api = service_of("api", references=(reference("db_v1"), reference("db_v7", "other")))
-    world = world_of(document(2), [*versions("db", GOOD, {}), foreign("db_v7")], [api])
+    world = world_of(document(2), [*versions("db", GOOD, {}), unmanaged_secret("db_v7")], [api])
     record = RollRecord.read(written(plan_of(DESIRED, world), "db_v2")[RECORD])
-    assert record.before_ids == {"id-db_v1"}
+    assert record.baseline_ids == {"id-db_v1"}
 
 
 @pytest.mark.parametrize("torn", [False, True])

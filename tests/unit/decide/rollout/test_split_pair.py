@@ -14,7 +14,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.reasons import State
-from bridge.model.stored.marks import By, aside_label
+from bridge.model.stored.marks import QuarantineCause, quarantine_label_name
 from bridge.operate.requests import Operator
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.static.source import StaticRoles
@@ -53,12 +53,12 @@ class Shop(Bench):
         self.cycles_come_to_rest()
 
     def newest(self, name):
-        return self.look().mirrors_of("default", name)[0]
+        return self.look().versions_of("default", name)[0]
 
     def rotate_during_an_outage(self):
         """Revoke the user of ``books``, and return the pair's versions that it then gets."""
         lost = self.newest("reports")
-        self.vault.leases.revoked(lost.leased.lease)
+        self.vault.leases.revoke_as_admin(lost.leased.lease)
         self.swarm.spoil(lost.id, POISON)
         self.books_fails_on |= {"reports_v1", "reports_v2"}
         self.operator().rotate("pair", "", at_once=False, first=False)
@@ -107,7 +107,7 @@ def test_a_password_that_fails_alone_too_gets_no_further_try(shop):
     had = shop.rotate_during_an_outage()
     assert had[-1] == "pair_v1"
     assert had.count("pair_v2") <= 3  # its rollout, a try in the outage, and one after that
-    assert shop.newest("pair").is_quarantined_for(shop.books, By.FAILURE)
+    assert shop.newest("pair").is_quarantined_for(shop.books, QuarantineCause.FAILURE)
 
 
 @pytest.mark.parametrize("max_in_flight", [1, 2])
@@ -138,7 +138,7 @@ def test_a_mark_of_an_earlier_release_starts_no_rollout(shop):
     shop.split()
     raw = shop.swarm.stored_secrets()[shop.newest("pair").id]
     labels = dict(raw["Spec"]["Labels"])
-    (key,) = (key for key in labels if key.endswith(aside_label(shop.books)))
+    (key,) = (key for key in labels if key.endswith(quarantine_label_name(shop.books)))
     labels[key] = json.dumps({"by": "service", "at": shop.clock.text, "why": "a task exited"})
     shop.swarm.set_secret_labels(raw["ID"], raw["Version"]["Index"], "pair_v2", labels)
     shop.restart()
@@ -167,5 +167,5 @@ def test_a_password_without_further_tries_stays_set_aside_for_all(shop, monkeypa
     withdrawn = []
     for _ in range(40):
         shop.seconds_pass(1)
-        withdrawn.append(bool(shop.newest("pair").withdrawn))
+        withdrawn.append(bool(shop.newest("pair").is_quarantined_for_all))
     assert all(withdrawn[withdrawn.index(True) :])

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
@@ -16,8 +16,8 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, RollRecord
-from bridge.model.swarm.service import Kind, UpdateState
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -91,7 +91,7 @@ def test_rollout_waits_for_a_version_that_is_created_in_the_same_cycle() -> None
     plan = plan_of(desired, world)
     assert not rolls(plan)
     (create,) = [a for c in plan.chains for a in c if isinstance(a, CreateSecret)]
-    failed = remember(desired, Memory(), world, [Outcome(create, Result.FAILED, "x")], NOW)
+    failed = next_memory(desired, Memory(), world, [Outcome(create, Result.FAILED, "x")], NOW)
     assert rolls(plan_of(desired, world, failed, NOW + 0.1)) == ["api"]  # I8: only it is held
 
 
@@ -138,7 +138,7 @@ def in_turn(
     )
     desired = desired_of("a", "b", rollout=Rollout(max_in_flight=1, bake=bake))
     memory = Memory(met={(service.id, service.update_started): NOW - met})
-    later = remember(desired, memory, world, (), NOW)
+    later = next_memory(desired, memory, world, (), NOW)
     return plan_of(desired, world, memory), plan_of(desired, world, later, NOW + 5)
 
 
@@ -219,7 +219,9 @@ def test_no_newer_version_is_sent_while_too_many_services_are_in_flight(
 def test_rollback_is_sent_while_too_many_services_are_in_flight() -> None:
     """An operator quarantines a version of another secret of a service that is in flight."""
     quarantine = {
-        "vault-bridge.aside": Quarantine(By.OPERATOR, "2026-11-20T00:00:00Z", "it leaks").write()
+        "vault-bridge.aside": Quarantine(
+            QuarantineCause.OPERATOR, "2026-11-20T00:00:00Z", "it leaks"
+        ).write()
     }
     keys = [
         secret_of(1, name="key", path=OTHER, labels=GOOD),
@@ -359,7 +361,7 @@ def test_version_that_the_engine_gave_up_on_is_quarantined_and_not_retried(
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=open_roll("api"))]
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [service]))
     (note,) = notes(plan)
-    assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == By.FAILURE
+    assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == QuarantineCause.FAILURE
     assert not rolls(plan)
 
     marked = secret_of(2, labels={**open_roll("api"), **note.put})
@@ -402,7 +404,7 @@ def test_no_new_good_task_within_the_timeout_is_a_failure() -> None:
 
 def test_version_that_failed_on_one_service_is_not_rolled_to_another() -> None:
     """The others wait (``FailedElsewhere``) for a newer version, or for an operator."""
-    quarantine = Quarantine(By.FAILURE, "t", "died").write()
+    quarantine = Quarantine(QuarantineCause.FAILURE, "t", "died").write()
     world = world_of(
         document(2),
         [secret_of(1), secret_of(2, labels={"vault-bridge.aside.id-a": quarantine})],
@@ -471,13 +473,13 @@ def test_an_operator_s_rollback_by_hand_is_respected() -> None:
     plan = plan_of(desired_of("api"), world)
     assert not rolls(plan)
     mark = Quarantine.read(notes(plan)[0].put["vault-bridge.aside.id-api"])
-    assert mark.by == By.OPERATOR
+    assert mark.by == QuarantineCause.OPERATOR
 
 
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
-        ({"kind": Kind.JOB}, Reason.WOULD_RERUN),
+        ({"kind": ServiceMode.JOB}, Reason.WOULD_RERUN),
         ({"runs_once": True}, Reason.WOULD_RERUN),
         ({"update": UpdateState.UPDATING}, Reason.SERVICE_BUSY),
         ({"update": UpdateState.ROLLBACK_STARTED}, Reason.SERVICE_BUSY),
@@ -586,7 +588,7 @@ def test_repeated_drift_is_repaired_with_backoff() -> None:
     (roll,) = [a for chain in plan.chains for a in chain if isinstance(a, RollService)]
     memory = Memory()
     for second in (0, 1):
-        memory = remember(desired, memory, world, [Outcome(roll, Result.DONE)], NOW + second)
+        memory = next_memory(desired, memory, world, [Outcome(roll, Result.DONE)], NOW + second)
     lagging = plan_of(desired, world, memory, NOW + 1.1)  # a read from before the latest update
     assert (rolls(lagging), lagging.conditions[0].reason) == ([], Reason.LOOKING_AGAIN)
     plan = plan_of(desired, world, memory, NOW + 2)
@@ -669,7 +671,7 @@ def test_no_rollout_begins_until_the_next_window_opens() -> None:
     assert plan.wake_at is not None
     assert plan.wake_at <= opening
     assert rolls(plan_of(desired, world, now=opening)) == ["api"]
-    failed = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "died").write()}
+    failed = {"vault-bridge.aside.id-api": Quarantine(QuarantineCause.FAILURE, "t", "died").write()}
     rolling_back = world_of(
         document(2),
         [secret_of(1, labels=GOOD), secret_of(2, labels=failed)],

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import UpdateState
@@ -22,7 +22,7 @@ from tests.unit.decide.rollout.rollout_scenes import GOOD
 def condition_with(service, *tasks):
     secrets = [secret_of(number, labels=GOOD) for number in (1, 2)]
     desired, world = desired_of("api"), world_of(document(2), secrets, [service], tasks)
-    memory = remember(desired, Memory(), world, (), service.update_started or NOW)
+    memory = next_memory(desired, Memory(), world, (), service.update_started or NOW)
     (condition,) = plan_of(desired, world, memory).conditions
     return condition.state, condition.reason
 

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.text.times import timestamp
@@ -40,7 +40,7 @@ DESIRED = desired_of("api")
 def test_settling_ends_at_the_announced_time():
     desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
     world = world_of(document(2), versions("db", GOOD, {}), [service_of("api", "db_v1")])
-    memory = remember(desired, Memory(), world, (), NOW)
+    memory = next_memory(desired, Memory(), world, (), NOW)
     (hold,) = plan_of(desired, world, memory).holds
     assert sent(plan_of(desired, world, memory, hold.until)) == [["db_v2"]]
 
@@ -49,8 +49,8 @@ def test_settling_ends_at_the_announced_time():
 def test_a_task_that_scaling_adds_gets_its_time_long_after_the_last_update(ago, state):
     api = service_of("api", "db_v1", update_started=NOW - 9000)
     before = world_of(document(1), versions("db", GOOD), [api])
-    memory = remember(DESIRED, Memory(), before, (), NOW - 8000)
-    api = replace(api, desired_tasks=2, scaled=True, written=NOW - ago)
+    memory = next_memory(DESIRED, Memory(), before, (), NOW - 8000)
+    api = replace(api, desired_tasks=2, last_write_scaled=True, written=NOW - ago)
     tasks = [task_of(api, "db_v1"), task_of(api, "db_v1", number=2, state="starting")]
     world = world_of(document(1), versions("db", GOOD), [api], tasks)
     assert plan_of(DESIRED, world, memory).conditions[0].state == state
@@ -110,7 +110,7 @@ def test_no_task_is_late_once_the_service_is_scaled_to_0():
 def test_a_rollback_carries_on_when_the_service_was_last_up():
     api = service_of("api", "db_v2")
     was_up = {WAS_UP + api.id: timestamp(NOW - 70)}
-    failed = rolled("db_v1") | quarantine(By.FAILURE) | was_up
+    failed = rolled("db_v1") | quarantine(QuarantineCause.FAILURE) | was_up
     plan = plan_of(DESIRED, world_of(document(2), versions("db", GOOD, failed), [api], []))
     (note,) = (each for each in actions_of(plan, Annotate) if each.docker_name == "db_v1")
     assert was_up.items() <= note.put.items()

@@ -2,9 +2,9 @@
 
 import pytest
 
-from bridge.decide.commands.vault_requests import BadRequest, understand
+from bridge.decide.commands.vault_requests import BadRequest, parse_request
 from bridge.model.reasons import State
-from bridge.report.vault_status.advice import Requests, to_do
+from bridge.report.vault_status.advice import RequestPath, to_do
 from tests.model.harness.operated import Operated, entry
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import Cluster
@@ -40,7 +40,7 @@ def test_the_advised_retry_takes_one_update(pair):
 
 def test_it_can_be_requested_through_vault(pair):
     pair.settle()
-    requests = Requests(pair.settings.vault.requests, "default")
+    requests = RequestPath(pair.settings.vault.requests, "default")
     advice = to_do(pair.condition("key"), entry("key"), None, requests=requests)
     assert "command=retry secret=crt,key" in advice
     assert pair.request(command="retry", secret="crt,key") == "done"
@@ -51,7 +51,7 @@ def test_it_can_be_requested_through_vault(pair):
 def test_nothing_that_holds_one_lets_the_other_go_alone(pair, obstacle):
     for _ in range(40):
         pair.seconds_pass(1)
-        if pair.look().mirrors_of("default", "key")[0].quarantined and "key2" not in pair.values:
+        if pair.look().versions_of("default", "key")[0].quarantined and "key2" not in pair.values:
             break
     for _ in range(3 if obstacle == "damping" else 0):
         pair.settle()
@@ -78,7 +78,7 @@ def test_one_refusal_stores_nothing(pair):
 )
 def test_a_mistyped_list_is_refused_without_quoting_it(command, secret):
     with pytest.raises(BadRequest) as raised:
-        understand({"command": command, "secret": secret}, ["crt", "key"])
+        parse_request({"command": command, "secret": secret}, ["crt", "key"])
     assert "hunter2" not in str(raised.value)
 
 
@@ -91,7 +91,7 @@ def test_an_unchanged_field_is_no_suspect(action, skips):
     bench.rotate("db", pw=POISON)
     bench.seconds_pass(120)
     assert bench.specs == [["p1", "u"], [POISON, "u"], ["p1", "u"]]
-    assert not any(version.quarantined for version in bench.look().mirrors_of("default", "user"))
+    assert not any(version.quarantined for version in bench.look().versions_of("default", "user"))
     assert "TriedAlone" not in bench.said.getvalue()
     assert bench.condition("user").state == State.SYNCED
     assert bench.condition("pw").state == State.DEGRADED

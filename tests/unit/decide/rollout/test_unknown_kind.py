@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.commands import former_of
+from bridge.decide.versions.commands import default_rollback_target
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping, ServiceKind
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
-from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from tests.support.fakes.cluster import HASTY
 from tests.support.one_service import NANO
 from tests.unit.decide.rollout.exit_scenes import Exiting
@@ -37,7 +37,7 @@ class Day(Exiting):
         self.seconds_pass(4)
 
     def ten_minutes_pass(self):
-        self.clock.now += LATELY
+        self.clock.now += RECENT_FAILURE_SECONDS
         self.seconds_pass(4)
 
     def awaits_freed_value(self):
@@ -151,7 +151,7 @@ def test_a_return_to_the_proved_value_frees_none():
 def test_the_default_rollback_skips_what_was_never_proved():
     day = with_an_unconfirmed_typo()
     day.rotate("another typo")
-    assert former_of(day.look().mirrors_of("default", "db")) == day.version(1)
+    assert default_rollback_target(day.look().versions_of("default", "db")) == day.version(1)
 
 
 def test_a_removed_service_confirms_nothing_and_a_new_version_ends_that():

@@ -8,9 +8,9 @@ from bridge.guard import shown
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import RollService
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import Blocked, aside_label
+from bridge.model.stored.marks import BlockedRollout, quarantine_label_name
 from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.service import Kind, UpdateState
+from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions import labels
 from tests.support.builders import (
     NOW,
@@ -42,12 +42,12 @@ from tests.unit.decide.rollout.placement_scenes import (
 from tests.unit.decide.rollout.unplaced_scenes import EXPIRING
 
 QUICK = desired_of("api", rollout=Rollout(bake=2.0, timeout=5.0))
-GLOBAL = service_of("api", "db_v2", kind=Kind.GLOBAL, desired_tasks=2)
+GLOBAL = service_of("api", "db_v2", kind=ServiceMode.GLOBAL, desired_tasks=2)
 LEFT_BEHIND = task_of(GLOBAL, "db_v1", number=9, node=PAUSED.id, on_paused_node=True)
 REPLACED = task_of(GLOBAL, "db_v2", node=ACTIVE.id)
 CLOSED, SET_ASIDE, BLOCKED = (
     labels.ROLL + GLOBAL.id,
-    aside_label(GLOBAL.id),
+    quarantine_label_name(GLOBAL.id),
     labels.BLOCKED + GLOBAL.id,
 )
 
@@ -71,9 +71,12 @@ def test_the_nodes_that_are_not_paused_give_the_verdict(other_task, mark):
 @pytest.mark.parametrize(
     ("kind", "on_paused_node"),
     [
-        (Kind.REPLICATED, [LEFT_BEHIND]),
-        (Kind.GLOBAL, [replace(LEFT_BEHIND, desired_state="shutdown")]),
-        (Kind.GLOBAL, [LEFT_BEHIND, replace(LEFT_BEHIND, id="new", secret_ids=GLOBAL.secret_ids)]),
+        (ServiceMode.REPLICATED, [LEFT_BEHIND]),
+        (ServiceMode.GLOBAL, [replace(LEFT_BEHIND, desired_state="shutdown")]),
+        (
+            ServiceMode.GLOBAL,
+            [LEFT_BEHIND, replace(LEFT_BEHIND, id="new", secret_ids=GLOBAL.secret_ids)],
+        ),
     ],
 )
 def test_a_rollout_waits_for_a_task_that_swarm_does_replace(kind, on_paused_node):
@@ -117,7 +120,7 @@ def test_only_an_expiring_credential_is_replaced_beside_a_paused_node(views, nam
 )
 def test_a_block_leaves_no_placed_task_with_an_expiring_credential(runs_on, expiring, names):
     api = service_of("api", "db_v2", desired_tasks=2, update=UpdateState.UPDATING)
-    block = Blocked(
+    block = BlockedRollout(
         reason=Reason.CANNOT_BE_SCHEDULED, why=TOO_LARGE, at=THEN, tries=1, seen="", back=True
     )
     blocked = record("api", "db_v1") | {BLOCKED: block.write()}
@@ -142,7 +145,7 @@ def test_a_block_leaves_no_placed_task_with_an_expiring_credential(runs_on, expi
 )
 def test_swarms_error_is_overruled_only_if_each_constraint_was_evaluated(constraints, is_held):
     api = service_of("api", "db_v1", constraints=constraints)
-    nodes = [Node.read(shown.only(node(1), shown.NODE))]
+    nodes = [Node.read(shown.filter_fields(node(1), shown.NODE))]
     world = world_with({}, [api], [pending(api, "db_v1", UNSATISFIED)], nodes)
     assert rolled(plan_of(QUICK, world)) == ([] if is_held else ["api"])
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Desired, Retain, Rollout
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
 from bridge.model.cycle.memory import Memory
@@ -15,8 +15,8 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task
-from bridge.model.versions.labels import ASIDE, GOOD, ROLL
-from bridge.report.status.one_secret import standing
+from bridge.model.versions.labels import GOOD, QUARANTINE, ROLL
+from bridge.report.status.one_secret import version_state
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -25,6 +25,7 @@ from tests.support.builders import (
     desired_of,
     document,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     plan_of,
@@ -32,7 +33,6 @@ from tests.support.builders import (
     service_of,
     shown,
     task_of,
-    tended,
     wanted,
     without_gap_marks,
     world_of,
@@ -75,14 +75,14 @@ def test_a_version_that_no_task_has_run_is_not_good() -> None:
     plan, _ = after(desired_of("api"), one_service(empty, record()), 0, 5)
     closed = written(plan)["db_v2"]
     assert closed.done
-    assert closed.before_ids == {"id-db_v1"}
+    assert closed.baseline_ids == {"id-db_v1"}
     for memory in (Memory(), after(desired_of("api"), one_service(empty, untried()), 0, 5)[1]):
         rests = plan_of(desired_of("api"), one_service(empty, untried()), memory, NOW + 9)
         assert not rests.chains
         assert not rests.rolling
         assert rests.conditions[0].state == State.SYNCED
-    newest = one_service(empty, untried()).swarm.mirrors_of("default", "db")[0]
-    assert standing(newest) == "untried"
+    newest = one_service(empty, untried()).swarm.versions_of("default", "db")[0]
+    assert version_state(newest) == "untried"
 
 
 def test_one_service_with_tasks_proves_a_version_for_all() -> None:
@@ -106,7 +106,7 @@ def test_first_tasks_reopen_the_rollout() -> None:
     plan = plan_of(desired, _scaled_up(labels=untried()))
     begun = written(plan)["db_v2"]
     assert (begun.done, begun.frame) == ("", "f")
-    assert begun.before_ids == {"id-db_v1"}
+    assert begun.baseline_ids == {"id-db_v1"}
     assert plan.conditions[0].services[0].reason == Reason.ROLLING
     open_again = {f"{ROLL}id-api": begun.write()}
     plan, _ = after(desired, _scaled_up(task, labels=open_again), 0, 5)
@@ -124,7 +124,7 @@ def _crashing(labels: dict[str, str], *seconds: float) -> Plan:
     _, memory = after(desired, empty, 0, 5000)  # the time without tasks does not count
     world = _scaled_up(exited, again, labels=labels)
     for second in seconds:
-        memory = remember(desired, memory, world, (), NOW + 5000 + second)
+        memory = next_memory(desired, memory, world, (), NOW + 5000 + second)
     return plan_of(desired, world, memory, NOW + 5000 + seconds[-1])
 
 
@@ -155,7 +155,9 @@ def test_failure_on_a_version_that_others_proved_is_reported_with_the_rollback_c
     """A dependency may be missing. But these are its first tasks on it, so the version may fail."""
     begun = written(plan_of(desired_of("api"), _scaled_up(labels={**untried(), **PROVED})))["db_v2"]
     plan = _crashing({f"{ROLL}id-api": begun.write(), **PROVED}, 0, 3, 6)
-    assert not any(key.startswith(ASIDE) for note in actions_of(plan, Annotate) for key in note.put)
+    assert not any(
+        key.startswith(QUARANTINE) for note in actions_of(plan, Annotate) for key in note.put
+    )
     (service,) = plan.conditions[0].services
     assert service.reason == Reason.SERVICE_UNHEALTHY
     assert "`vault-bridge rollback db`" in shown(plan)
@@ -198,7 +200,7 @@ def test_other_secrets_do_not_wait_for_a_service_without_tasks() -> None:
     plan = plan_of(desired, world)
     (roll,) = actions_of(plan, RollService)
     assert [swap.to_name for swap in roll.swaps] == ["db_v3", "key_v2"]
-    assert written(plan)["db_v3"].before_ids == {"id-db_v1"}
+    assert written(plan)["db_v3"].baseline_ids == {"id-db_v1"}
 
 
 def _pruned(desired: Desired, service: Service, labels: dict[str, str]) -> list[str]:
@@ -228,8 +230,10 @@ def test_service_without_tasks_keeps_only_the_credential_in_its_spec() -> None:
     """The next generation is still issued on schedule."""
     desired = desired_of(secrets=[leased("api", rotate_every=50.0)])
     empty = service_of("api", "db_v2", desired_tasks=0)
-    assert tended(plan_of(desired, _generations(empty, 1, 2))) == {"db_v1": ["RETIRE", "SHORTEN"]}
+    assert lease_steps(plan_of(desired, _generations(empty, 1, 2))) == {
+        "db_v1": ["RETIRE", "SHORTEN"]
+    }
     plan = plan_of(desired, _generations(empty, 2))
     assert plan.conditions[0].reason == Reason.ROTATION_DUE
     again = service_of("api", "db_v2")
-    assert "db_v1" not in tended(plan_of(desired, _generations(again, 1, 2)))
+    assert "db_v1" not in lease_steps(plan_of(desired, _generations(again, 1, 2)))

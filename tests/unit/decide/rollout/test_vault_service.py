@@ -5,16 +5,22 @@ from dataclasses import replace
 import pytest
 
 from bridge.check.vault_service import check_vault_services
-from bridge.decide.versions.cautions import retry_moves_a_service
+from bridge.decide.versions.command_messages import retry_moves_a_service
 from bridge.guard import shown
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    RollRecord,
+    quarantine_label_name,
+)
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.vault_server import seems_a_vault_server
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import ASKED, BLOCKED, GOOD, ROLL, SEALED
+from bridge.model.versions.labels import BLOCKED, GOOD, OPERATOR_REQUEST, ROLL, SEALED
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -36,11 +42,11 @@ SEAL = {f"{SEALED}id-vault": timestamp(NOW - 900)}
 FIRST = secret_of(1, labels={GOOD: timestamp(NOW - 9000)})
 RECORD = RollRecord(before=(reference("db_v1").recorded(),), index=9, at=timestamp(NOW - 5))
 OPEN = {f"{ROLL}id-vault": RECORD.write()}
-BLOCK = Blocked(reason=Reason.CANNOT_START, why="w", at=timestamp(NOW - 900), back=True)
+BLOCK = BlockedRollout(reason=Reason.CANNOT_START, why="w", at=timestamp(NOW - 900), back=True)
 
 
-def failure(by=By.FAILURE, ago=900):
-    return {aside_label("id-vault"): Quarantine(by, timestamp(NOW - ago), "w").write()}
+def failure(by=QuarantineCause.FAILURE, ago=900):
+    return {quarantine_label_name("id-vault"): Quarantine(by, timestamp(NOW - ago), "w").write()}
 
 
 def world(labels, newest=3, *, on="db_v1", seems_vault=True, answer=None):
@@ -74,7 +80,11 @@ def test_only_an_outage_around_the_rollout_is_noted(labels, changes, is_noted):
 
 @pytest.mark.parametrize(
     ("mark", "newest"),
-    [(failure(), 3), (failure(By.SUSPECT), 2), ({f"{BLOCKED}id-vault": BLOCK.write()}, 2)],
+    [
+        (failure(), 3),
+        (failure(QuarantineCause.SUSPECT), 2),
+        ({f"{BLOCKED}id-vault": BLOCK.write()}, 2),
+    ],
 )
 def test_each_kind_of_try_waits_only_after_a_failure_with_a_seal(mark, newest):
     assert rolled(world(mark, newest))
@@ -82,7 +92,7 @@ def test_each_kind_of_try_waits_only_after_a_failure_with_a_seal(mark, newest):
     held = world(mark | SEAL, newest)
     assert not rolled(held)
     assert any(hold.reason == Reason.ROLL_FAILED for hold in plan_of(desired_of(), held).holds)
-    assert retry_moves_a_service(held.swarm.mirrors_of("default", "db"), held.swarm)
+    assert retry_moves_a_service(held.swarm.versions_of("default", "db"), held.swarm)
 
 
 @pytest.mark.parametrize("newest", [2, 3])
@@ -96,9 +106,9 @@ def test_the_hold_ends_once_the_service_has_a_later_version():
 
 @pytest.mark.parametrize(("ago", "passes"), [(5, True), (1000, False)])
 def test_only_a_rotate_after_the_failure_passes(ago, passes):
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - ago))
+    request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - ago))
     swarm = world(failure() | SEAL, 2).swarm
-    secrets = [*swarm.secrets, secret_of(3, labels={ASKED: request.write()})]
+    secrets = [*swarm.secrets, secret_of(3, labels={OPERATOR_REQUEST: request.write()})]
     assert bool(rolled(world_of(document(3), secrets, swarm.services))) == passes
 
 
@@ -147,4 +157,4 @@ def test_check_warns(seems_vault):
 def test_a_server_is_recognised_also_behind_the_guard(name, container, expected):
     spec = {"Name": name, "TaskTemplate": {"ContainerSpec": container}}
     assert seems_a_vault_server(spec) == expected
-    assert seems_a_vault_server(shown.service({"Spec": spec})["Spec"]) == expected
+    assert seems_a_vault_server(shown.visible_service({"Spec": spec})["Spec"]) == expected

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from bridge.decide.cycle import decide, decide_in_steps
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.cycle import decide, decide_with_steps
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.rollout.judging.verdict import retry_after_cure
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService
@@ -20,21 +20,20 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.swarm.service import Service, UpdateState
-from bridge.model.swarm.spec import swapped
+from bridge.model.swarm.spec import spec_with_swaps
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ENDED, RETIRING
+from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    LIVES,
     NOW,
     ROLE,
+    ROLE_TTLS,
     actions_of,
     after,
     desired_of,
     document,
-    foreign,
     generation_secret,
     leased,
     leased_world,
@@ -45,6 +44,7 @@ from tests.support.builders import (
     service_of,
     shown,
     task_of,
+    unmanaged_secret,
     wanted,
     without_gap_marks,
     world_of,
@@ -55,7 +55,7 @@ GOOD = {"vault-bridge.good": "t"}
 FAST = Rollout(bake=2.0, timeout=60.0)
 
 
-def quarantine(by: By, service: str = "", **more: Any) -> dict[str, str]:
+def quarantine(by: QuarantineCause, service: str = "", **more: Any) -> dict[str, str]:
     """Return the label of a quarantine."""
     suffix = f".id-{service}" if service else ""
     return {f"vault-bridge.aside{suffix}": Quarantine(by, "t", "died", **more).write()}
@@ -93,7 +93,7 @@ def spec_of(service: Service) -> dict[str, Any]:
 
 def secrets_after(service: Service, roll: RollService) -> list[str]:
     """Return the names that a service refers to after an update."""
-    spec = swapped(spec_of(service), roll.swaps)
+    spec = spec_with_swaps(spec_of(service), roll.swaps)
     return [ref["SecretName"] for ref in spec["TaskTemplate"]["ContainerSpec"]["Secrets"]]
 
 
@@ -118,14 +118,16 @@ def test_rollback_restores_the_recorded_references() -> None:
     before = replace(reference("db_v1"), uid="33", mode=0o400)
     label = RollRecord(before=(before.write(),), index=10, at="t").write()
     service = paused("api", "db_v2", "other_v1")
-    world = one_service(service, {"vault-bridge.roll.id-api": label}, quarantine(By.FAILURE, "api"))
+    world = one_service(
+        service, {"vault-bridge.roll.id-api": label}, quarantine(QuarantineCause.FAILURE, "api")
+    )
     plan = plan_of(desired_of("api"), world)
     note, roll = plan.chains[-1]
     assert isinstance(note, Annotate)
     assert isinstance(roll, RollService)
     assert (note.docker_name, roll.reason) == ("db_v1", Reason.GOING_BACK)
     assert json.loads(note.put["vault-bridge.roll.id-api"])["before"] == []
-    spec = swapped(spec_of(service), roll.swaps)["TaskTemplate"]["ContainerSpec"]["Secrets"]
+    spec = spec_with_swaps(spec_of(service), roll.swaps)["TaskTemplate"]["ContainerSpec"]["Secrets"]
     assert spec == [before.write(), reference("other_v1", "other").write()]
     assert plan.conditions[0].services[0].reason == Reason.GOING_BACK
     assert not plan.finished
@@ -135,15 +137,15 @@ def test_without_another_version_the_rollback_restores_the_hand_made_secret() ->
     """The first version of a takeover failed: the hand-made secret is put back."""
     service = paused("api", "db_v1")
     hand_made = RollRecord(before=(reference("db", "db").write(),), index=10, at="t").write()
-    labels = {"vault-bridge.roll.id-api": hand_made, **quarantine(By.FAILURE, "api")}
-    world = world_of(document(1), [foreign("db"), secret_of(1, labels=labels)], [service])
+    labels = {"vault-bridge.roll.id-api": hand_made, **quarantine(QuarantineCause.FAILURE, "api")}
+    world = world_of(document(1), [unmanaged_secret("db"), secret_of(1, labels=labels)], [service])
     roll = rolls(plan_of(desired_of("api"), world))["api"]
     assert secrets_after(service, roll) == ["db"]
 
 
 def test_a_first_reference_that_failed_is_taken_away() -> None:
     service = paused("api", "db_v1")
-    labels = {**rolled("api"), **quarantine(By.FAILURE, "api")}
+    labels = {**rolled("api"), **quarantine(QuarantineCause.FAILURE, "api")}
     world = world_of(document(1), [secret_of(1, labels=labels)], [service])
     plan = plan_of(desired_of("api"), world)
     assert secrets_after(service, rolls(plan)["api"]) == []
@@ -153,7 +155,9 @@ def test_a_first_reference_that_failed_is_taken_away() -> None:
 def test_service_without_a_rollback_target_is_held() -> None:
     """There is no older version and no record, so an operator has to act."""
     service = service_of("api", "db_v1")
-    world = world_of(document(1), [secret_of(1, labels=quarantine(By.FAILURE, "api"))], [service])
+    world = world_of(
+        document(1), [secret_of(1, labels=quarantine(QuarantineCause.FAILURE, "api"))], [service]
+    )
     plan = plan_of(desired_of("api"), world)
     assert not rolls(plan)
     assert [hold.reason for hold in plan.holds] == [Reason.NO_WAY_BACK]
@@ -164,7 +168,7 @@ def test_running_rollback_is_waited_for_and_then_closed() -> None:
     service = service_of("api", "db_v1", index=14, update=UpdateState.UPDATING)
     secrets = [
         secret_of(1, labels={**GOOD, **rolled("api")}),
-        secret_of(2, labels=quarantine(By.FAILURE, "api")),
+        secret_of(2, labels=quarantine(QuarantineCause.FAILURE, "api")),
     ]
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [service]))
     assert not plan.finished
@@ -187,15 +191,15 @@ def test_on_failure_all_rolls_every_service_back() -> None:
     services = [paused("a", "db_v2"), service_of("b", "db_v2")]
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
     plan = plan_of(desired, world_of(document(2), secrets, services))
-    assert marks(plan)[("db_v2", "")].by == By.FAILURE
-    secrets[1] = secret_of(2, labels={**labels, **quarantine(By.FAILURE)})
+    assert marks(plan)[("db_v2", "")].by == QuarantineCause.FAILURE
+    secrets[1] = secret_of(2, labels={**labels, **quarantine(QuarantineCause.FAILURE)})
     plan = plan_of(desired, world_of(document(2), secrets, services))
     assert rolls(plan).keys() == {"a", "b"}
     assert all(roll.swaps[0].to_name == "db_v1" for roll in rolls(plan).values())
 
 
 def test_on_failure_service_leaves_the_others_where_they_are() -> None:
-    labels = {**rolled("a", "db_v1"), **quarantine(By.FAILURE, "a")}
+    labels = {**rolled("a", "db_v1"), **quarantine(QuarantineCause.FAILURE, "a")}
     services = [paused("a", "db_v2"), service_of("b", "db_v2")]
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
     plan = plan_of(desired_of("a", "b"), world_of(document(2), secrets, services))
@@ -211,10 +215,13 @@ def test_service_that_was_unhealthy_before_does_not_count_against_the_version() 
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
     services = [paused("a", "db_v2"), service_of("b", "db_v1")]
     plan = plan_of(desired_of("a", "b"), world_of(document(2), secrets, services))
-    assert marks(plan)[("db_v2", ".id-a")].by == By.SERVICE
+    assert marks(plan)[("db_v2", ".id-a")].by == QuarantineCause.SERVICE
     assert plan.conditions[0].services[0].reason == Reason.SERVICE_UNHEALTHY
     assert rolls(plan) == {}  # the failed service is rolled back first
-    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=quarantine(By.SERVICE, "a"))]
+    secrets = [
+        secret_of(1, labels=GOOD),
+        secret_of(2, labels=quarantine(QuarantineCause.SERVICE, "a")),
+    ]
     back = [service_of("a", "db_v1"), service_of("b", "db_v1")]
     plan = plan_of(desired_of("a", "b"), world_of(document(2), secrets, back))
     assert rolls(plan).keys() == {"b"}
@@ -234,9 +241,11 @@ def test_health_of_a_service_is_recorded_before_its_rollout() -> None:
 def test_a_service_that_fails_on_the_former_version_too_is_to_blame_itself() -> None:
     """Swarm's own rollback paused too, so the blame moves from the version to the service."""
     service = paused("api", "db_v1", update=UpdateState.ROLLBACK_PAUSED, desired_tasks=2)
-    world = one_service(service, quarantine(By.FAILURE, "api"), tasks=[task_of(service, "db_v1")])
+    world = one_service(
+        service, quarantine(QuarantineCause.FAILURE, "api"), tasks=[task_of(service, "db_v1")]
+    )
     mark = marks(plan_of(desired_of("api"), world))[("db_v2", ".id-api")]
-    assert mark.by == By.SERVICE
+    assert mark.by == QuarantineCause.SERVICE
     assert "db_v1 too" in mark.why
 
 
@@ -245,7 +254,7 @@ def test_the_version_that_a_service_was_deployed_with_shares_no_blame_with_the_n
     service = paused("api", "db_v1", update=back, previous=None, update_started=NOW - 5)
     secrets = [secret_of(1), secret_of(2, labels=rolled("api", "db_v1"))]
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [service]))
-    assert marks(plan)[("db_v2", ".id-api")].by == By.FAILURE
+    assert marks(plan)[("db_v2", ".id-api")].by == QuarantineCause.FAILURE
 
 
 def test_a_template_that_somebody_changed_in_the_middle_leaves_nobody_to_blame() -> None:
@@ -295,7 +304,7 @@ def test_swarms_own_rollback_is_let_finish_unless_it_is_stuck() -> None:
     for age, waits in ((5, True), (700, False)):
         service = service_of("api", "db_v1", update=UpdateState.ROLLBACK_STARTED)
         memory = Memory(met={(service.id, service.update_started): NOW - age})
-        labels = {**rolled("api", "db_v1"), **quarantine(By.FAILURE, "api")}
+        labels = {**rolled("api", "db_v1"), **quarantine(QuarantineCause.FAILURE, "api")}
         secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels), secret_of(3)]
         world = world_of(document(3), secrets, [service])
         plan = plan_of(desired_of("api"), world, memory)
@@ -336,7 +345,7 @@ def test_a_bake_longer_than_the_timeout_is_no_failure() -> None:
 
 def test_the_fault_of_a_service_that_is_gone_holds_nobody() -> None:
     """A stack that was removed and deployed again has services of other ids."""
-    labels = quarantine(By.SERVICE, "a-former-one")
+    labels = quarantine(QuarantineCause.SERVICE, "a-former-one")
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
     plan = plan_of(desired_of("b"), world_of(document(2), secrets, [service_of("b", "db_v1")]))
     assert rolls(plan).keys() == {"b"}
@@ -367,16 +376,19 @@ def test_two_versions_that_failed_together_are_suspects() -> None:
     service = paused("api", "db_v2", "key_v2")
     db, key = rolled("api", "db_v1"), rolled("api", "key_v1")
     plan = plan_of(BOTH, two_secrets(service, db, key))
-    assert {mark.by for mark in marks(plan).values()} == {By.SUSPECT}
+    assert {mark.by for mark in marks(plan).values()} == {QuarantineCause.SUSPECT}
     assert len(marks(plan)) == 2
-    suspect = quarantine(By.SUSPECT, "api")
+    suspect = quarantine(QuarantineCause.SUSPECT, "api")
     roll = rolls(plan_of(BOTH, two_secrets(service, {**db, **suspect}, {**key, **suspect})))["api"]
     assert secrets_after(service, roll) == ["db_v1", "key_v1"]
     assert roll.reason == Reason.GOING_BACK
 
 
 def test_each_suspect_is_tried_alone_and_only_the_bad_one_is_quarantined() -> None:
-    suspect, tried = quarantine(By.SUSPECT, "api"), quarantine(By.SUSPECT, "api", tried=True)
+    suspect, tried = (
+        quarantine(QuarantineCause.SUSPECT, "api"),
+        quarantine(QuarantineCause.SUSPECT, "api", tried=True),
+    )
     service = service_of("api", "db_v1", "key_v1", index=14)
     plan = plan_of(BOTH, two_secrets(service, suspect, suspect))
     roll = rolls(plan)["api"]
@@ -388,16 +400,18 @@ def test_each_suspect_is_tried_alone_and_only_the_bad_one_is_quarantined() -> No
     world = two_secrets(failing, {**tried, **rolled("api", "db_v1")}, suspect)
     plan = plan_of(BOTH, world)
     assert {label: mark.by for label, mark in marks(plan).items()} == {
-        ("db_v2", ".id-api"): By.FAILURE
+        ("db_v2", ".id-api"): QuarantineCause.FAILURE
     }
     # The other one follows.
     back = replace(service, index=16)
-    plan = plan_of(BOTH, two_secrets(back, quarantine(By.FAILURE, "api"), suspect))
+    plan = plan_of(BOTH, two_secrets(back, quarantine(QuarantineCause.FAILURE, "api"), suspect))
     roll = rolls(plan)["api"]
     assert secrets_after(back, roll) == ["db_v1", "key_v2"]
     # It stays up: the mark goes.
     fine = service_of("api", "db_v1", "key_v2", index=18, update=UpdateState.COMPLETED)
-    world = two_secrets(fine, quarantine(By.FAILURE, "api"), {**tried, **rolled("api", "key_v1")})
+    world = two_secrets(
+        fine, quarantine(QuarantineCause.FAILURE, "api"), {**tried, **rolled("api", "key_v1")}
+    )
     plan, _ = after(BOTH, world, 1, 3)
     (note,) = [a for chain in plan.chains for a in chain if isinstance(a, Annotate)]
     assert (note.docker_name, note.drop) == ("key_v2", frozenset({"vault-bridge.aside.id-api"}))
@@ -405,7 +419,7 @@ def test_each_suspect_is_tried_alone_and_only_the_bad_one_is_quarantined() -> No
 
 def test_no_other_service_gets_a_suspect_before_it_was_tried_alone() -> None:
     """The exception is when the service that failed on it does not get the secret any more."""
-    suspect = quarantine(By.SUSPECT, "api")
+    suspect = quarantine(QuarantineCause.SUSPECT, "api")
     here, other = service_of("api", "db_v1", "key_v1"), service_of("web", "db_v1")
     desired = desired_of(secrets=[wanted("db", "api", "web"), *BOTH.secrets[1:]])
     plan = plan_of(desired, two_secrets(here, suspect, suspect, other))
@@ -418,7 +432,7 @@ def test_no_other_service_gets_a_suspect_before_it_was_tried_alone() -> None:
 
 
 def test_a_service_that_cannot_leave_a_bad_version_is_down_for_its_other_secrets_too() -> None:
-    failed = quarantine(By.FAILURE, "api")
+    failed = quarantine(QuarantineCause.FAILURE, "api")
     service = service_of("api", "db_v2", "key_v2", update=UpdateState.PAUSED)
     world = two_secrets(service, {**failed, **rolled("api", "db_v1")}, GOOD)
     first = secret_of(1, labels=failed)
@@ -431,7 +445,7 @@ def test_a_service_that_cannot_leave_a_bad_version_is_down_for_its_other_secrets
 
 def test_suspect_waits_until_the_service_has_all_its_tasks() -> None:
     """Tasks that Swarm's rollback has yet to restore must not count as unhealthy before the try."""
-    suspect = quarantine(By.SUSPECT, "api")
+    suspect = quarantine(QuarantineCause.SUSPECT, "api")
     for update, waits in ((UpdateState.ROLLBACK_STARTED, True), (None, False)):
         service = service_of("api", "db_v1", "key_v1", update=update, desired_tasks=2)
         world = two_secrets(service, suspect, suspect)
@@ -460,7 +474,7 @@ def test_recovering_service_is_waited_for(
 
     They are not waited for if they fail, cannot be placed, or outlast the timeout.
     """
-    suspect, held = quarantine(By.SUSPECT, "api"), ("db_v1", "key_v1")
+    suspect, held = quarantine(QuarantineCause.SUSPECT, "api"), ("db_v1", "key_v1")
     service = service_of("api", *held, update=UpdateState.ROLLBACK_COMPLETED)
     tasks = (
         task_of(service, *held, state="failed", desired_state="shutdown", seen=NOW - 90),
@@ -486,17 +500,17 @@ def test_recovering_service_is_waited_for(
 
 def test_try_that_was_recorded_and_never_sent_is_sent() -> None:
     """I10: killed between the record and the update."""
-    tried = {**quarantine(By.SUSPECT, "api", tried=True), **rolled("api", "db_v1")}
+    tried = {**quarantine(QuarantineCause.SUSPECT, "api", tried=True), **rolled("api", "db_v1")}
     service = service_of("api", "db_v1", "key_v1")
-    plan = plan_of(BOTH, two_secrets(service, tried, quarantine(By.SUSPECT, "api")))
+    plan = plan_of(BOTH, two_secrets(service, tried, quarantine(QuarantineCause.SUSPECT, "api")))
     assert secrets_after(service, rolls(plan)["api"]) == ["db_v2", "key_v1"]
 
 
 def test_a_suspect_under_trial_is_waited_for() -> None:
     """The other suspect is not tried yet, and nothing is rolled back."""
-    tried = {**quarantine(By.SUSPECT, "api", tried=True), **rolled("api", "db_v1")}
+    tried = {**quarantine(QuarantineCause.SUSPECT, "api", tried=True), **rolled("api", "db_v1")}
     service = service_of("api", "db_v2", "key_v1", update=UpdateState.UPDATING, desired_tasks=2)
-    world = two_secrets(service, tried, quarantine(By.SUSPECT, "api"))
+    world = two_secrets(service, tried, quarantine(QuarantineCause.SUSPECT, "api"))
     plan = plan_of(BOTH, world)
     assert not rolls(plan)
     assert not plan.finished
@@ -506,7 +520,7 @@ def test_a_suspect_under_trial_is_waited_for() -> None:
 def test_quarantined_version_causes_no_further_action() -> None:
     """I11: a hundred cycles, with and without memory."""
     service = service_of("api", "db_v1", update=UpdateState.ROLLBACK_COMPLETED)
-    world = one_service(service, quarantine(By.FAILURE, "api"))
+    world = one_service(service, quarantine(QuarantineCause.FAILURE, "api"))
     memory = Memory()
     for second in range(100):
         plan, memory = after(desired_of("api"), world, second, memory=memory)
@@ -518,17 +532,18 @@ def test_quarantined_version_causes_no_further_action() -> None:
     ("mark", "goes"),
     [
         ({}, True),
-        (quarantine(By.FAILURE), True),  # on another service, with `on_failure: all`: it had it
-        (quarantine(By.SERVICE, "api"), True),
-        (quarantine(By.FAILURE, "api"), False),
-        (quarantine(By.OPERATOR), False),
-        (quarantine(By.OPERATOR, "api"), False),
+        # on another service, with `on_failure: all`: it had it
+        (quarantine(QuarantineCause.FAILURE), True),
+        (quarantine(QuarantineCause.SERVICE, "api"), True),
+        (quarantine(QuarantineCause.FAILURE, "api"), False),
+        (quarantine(QuarantineCause.OPERATOR), False),
+        (quarantine(QuarantineCause.OPERATOR, "api"), False),
     ],
 )
 def test_baseline_is_the_rollback_target_unless_this_service_or_an_operator_rejected_it(
     mark: dict[str, str], goes: bool
 ) -> None:
-    everywhere = quarantine(By.FAILURE)
+    everywhere = quarantine(QuarantineCause.FAILURE)
     first = secret_of(1, labels=mark)
     second = secret_of(2, labels={**rolled("api", "db_v1"), **everywhere})
     service = service_of("api", "db_v2", update=UpdateState.COMPLETED)
@@ -542,8 +557,8 @@ def test_baseline_is_the_rollback_target_unless_this_service_or_an_operator_reje
 
 def test_rollback_is_repeated_if_swarm_takes_it_for_a_failed_update() -> None:
     """Swarm returns to the failed version, so the service is sent to the good one once more."""
-    first = secret_of(1, labels={**GOOD, **quarantine(By.SERVICE, "api")})
-    second = secret_of(2, labels=quarantine(By.FAILURE, "api"))
+    first = secret_of(1, labels={**GOOD, **quarantine(QuarantineCause.SERVICE, "api")})
+    second = secret_of(2, labels=quarantine(QuarantineCause.FAILURE, "api"))
     service = service_of("api", "db_v2", update=UpdateState.ROLLBACK_COMPLETED)
     world = world_of(document(2), [first, second], [service])
     plan = plan_of(desired_of("api", rollout=FAST), world)
@@ -556,7 +571,7 @@ def test_rollback_is_repeated_if_swarm_takes_it_for_a_failed_update() -> None:
 
 def test_a_reference_that_was_added_stays_while_a_version_is_usable() -> None:
     """The first version was superseded before it baked, so the recorded baseline has no file."""
-    second = secret_of(2, labels={**rolled("api"), **quarantine(By.FAILURE, "api")})
+    second = secret_of(2, labels={**rolled("api"), **quarantine(QuarantineCause.FAILURE, "api")})
     service = service_of("api", "db_v2", update=UpdateState.COMPLETED)
     world = world_of(document(2), [secret_of(1), second], [service])
     plan = plan_of(desired_of("api", rollout=FAST), world)
@@ -573,12 +588,14 @@ def test_no_reference_is_lost_if_the_rollback_target_fails_too(
     It had none only if these two versions were the first that it got.
     """
     service = service_of("api", "db_v2", update=UpdateState.COMPLETED)
-    second = secret_of(2, labels={**rolled("api", *before), **quarantine(By.FAILURE, "api")})
+    second = secret_of(
+        2, labels={**rolled("api", *before), **quarantine(QuarantineCause.FAILURE, "api")}
+    )
     world = world_of(document(2), [secret_of(1), second], [service])
     back = plan_of(desired_of("api", rollout=FAST), world).chains[0]
     (note,) = (action for action in back if isinstance(action, Annotate))
     assert note.docker_name == "db_v1"
-    first = secret_of(1, labels={**note.put, **quarantine(By.FAILURE, "api")})
+    first = secret_of(1, labels={**note.put, **quarantine(QuarantineCause.FAILURE, "api")})
     service = service_of("api", "db_v1", update=UpdateState.COMPLETED)
     plan = plan_of(
         desired_of("api", rollout=FAST), world_of(document(2), [first, second], [service])
@@ -591,8 +608,8 @@ def test_failure_on_an_operator_s_rollback_target_is_reported_before_the_rollbac
     """The rollback was intended. The failure matters more: the services are on two versions."""
     secrets = [
         secret_of(1, labels=GOOD),
-        secret_of(2, labels=quarantine(By.FAILURE, "api")),
-        secret_of(3, labels=quarantine(By.OPERATOR)),
+        secret_of(2, labels=quarantine(QuarantineCause.FAILURE, "api")),
+        secret_of(3, labels=quarantine(QuarantineCause.OPERATOR)),
     ]
     services = [service_of("api", "db_v1"), service_of("web", "db_v2")]
     plan = plan_of(desired_of("api", "web"), world_of(document(3), secrets, services))
@@ -613,8 +630,10 @@ def test_after_a_failed_rollback_only_services_that_had_the_version_get_it_again
     """A service that was deployed since does not get a version that the operator quarantined."""
     done = {"vault-bridge.roll.id-api": RollRecord(before=(), index=1, at="t", done="t").write()}
     secrets = [
-        secret_of(1, labels={**GOOD, **quarantine(By.SERVICE, "api")}),
-        secret_of(2, labels={**GOOD, **quarantine(By.OPERATOR), **(done if had else {})}),
+        secret_of(1, labels={**GOOD, **quarantine(QuarantineCause.SERVICE, "api")}),
+        secret_of(
+            2, labels={**GOOD, **quarantine(QuarantineCause.OPERATOR), **(done if had else {})}
+        ),
     ]
     world = world_of(document(2), secrets, [service_of("api", "db_v1")])
     moves = [
@@ -634,7 +653,7 @@ def test_a_service_that_fails_on_a_good_version_is_to_blame_itself(back: bool) -
         service = paused("api", "db_v1", update=UpdateState.ROLLBACK_COMPLETED)
     plan = plan_of(desired_of("api"), one_service(service, GOOD, rolled("api", "db_v1")))
     causes = {key: mark.by for key, mark in marks(plan).items()}
-    assert causes == ({("db_v2", ".id-api"): By.SERVICE} if back else {})
+    assert causes == ({("db_v2", ".id-api"): QuarantineCause.SERVICE} if back else {})
     quarantine_notes = [
         note for note in actions_of(plan, Annotate) if "vault-bridge.aside" in str(note)
     ]
@@ -647,7 +666,7 @@ def test_a_service_that_fails_on_a_good_version_is_to_blame_itself(back: bool) -
 
 def test_manual_rollback_to_a_revoked_credential_is_not_followed() -> None:
     """``docker service rollback`` knows nothing of leases: the service would stay broken."""
-    revoked = {ENDED: timestamp(NOW - 1), RETIRING: timestamp(NOW - 60)}
+    revoked = {EXPIRED_OR_REVOKED: timestamp(NOW - 1), RETIRING: timestamp(NOW - 60)}
     previous = frozenset({"id-db_v2"})
     service = service_of("api", "db_v1", previous=previous, update=UpdateState.ROLLBACK_COMPLETED)
     for labels, kept in (({}, True), (revoked, False)):
@@ -683,7 +702,11 @@ def test_a_failure_is_marked_before_the_service_gets_the_next_version() -> None:
 
 @pytest.mark.parametrize(
     ("by", "was_down", "retried"),
-    [(By.SERVICE, True, True), (By.SERVICE, False, False), (By.FAILURE, True, False)],
+    [
+        (QuarantineCause.SERVICE, True, True),
+        (QuarantineCause.SERVICE, False, False),
+        (QuarantineCause.FAILURE, True, False),
+    ],
 )
 def test_only_the_released_function_retries_an_earlier_releases_verdict(by, was_down, retried):
     path = KvPath("", "kv", "key")
@@ -694,9 +717,11 @@ def test_only_the_released_function_retries_an_earlier_releases_verdict(by, was_
         secret_of(2, name="key", path=path, labels=quarantine(by, "api")),
     ]
     service = service_of("api", "db_v2", "key_v1")
-    world = leased_world(secrets, [service], lives={ROLE: LIVES, path: document(2)})
+    world = leased_world(secrets, [service], lives={ROLE: ROLE_TTLS, path: document(2)})
     desired = desired_of(secrets=[leased("api"), wanted("key", "api", path=path)])
-    decided = decide_in_steps(desired, world, remember(desired, Memory(), world, [], NOW), NOW + 60)
+    decided = decide_with_steps(
+        desired, world, next_memory(desired, Memory(), world, [], NOW), NOW + 60
+    )
     assert Reason.CONVERGED in {note.reason for note in actions_of(decided.plan, Annotate)}
     assert marks(decided.plan) == {}
 
@@ -704,7 +729,7 @@ def test_only_the_released_function_retries_an_earlier_releases_verdict(by, was_
     retry_after_cure(rollout, *rollout.status.changes)
     plan = replace(decided.plan, chains=rollout.decision.chains)
     causes = {key: mark.by for key, mark in marks(plan).items()}
-    assert causes == ({("key_v2", ".id-api"): By.SUSPECT} if retried else {})
+    assert causes == ({("key_v2", ".id-api"): QuarantineCause.SUSPECT} if retried else {})
 
 
 def test_a_version_gets_no_verdict_while_another_lease_of_its_service_is_in_doubt() -> None:
@@ -716,8 +741,8 @@ def test_a_version_gets_no_verdict_while_another_lease_of_its_service_is_in_doub
     ]
     service = service_of("api", "db_v1", "key_v2", update=UpdateState.PAUSED)
     desired = desired_of(secrets=[leased("api"), wanted("key", "api", path=path)])
-    for view, by in ((seen(), By.FAILURE), (seen(Gone()), None)):
-        lives = {ROLE: LIVES, path: document(2)}
+    for view, by in ((seen(), QuarantineCause.FAILURE), (seen(Gone()), None)):
+        lives = {ROLE: ROLE_TTLS, path: document(2)}
         world = leased_world(secrets, [service], {"db_v1": view}, lives=lives)
         mark = marks(plan_of(desired, world)).get(("key_v2", ".id-api"))
         assert (mark.by if mark else None) == by

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from bridge.check.swarm import check_waves
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.configuration.desired import Rollout, Waves, wave_of
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.requests import Approval
 from bridge.model.swarm.service import UpdateState
 from bridge.report.next_step import next_step
@@ -137,7 +137,7 @@ def test_forecast_promises_no_rollout_behind_a_stuck_wave() -> None:
     services = [stuck, service_of("api", "db_v1", **EARLY)]
     world = world_of(document(2), [secret_of(1), secret_of(2)], services)
     desired = desired_of("worker", "api", rollout=Rollout(bake=2.0, waves=CANARY))
-    forecast = foresee(desired, world, plan_of(desired, world, memory), memory, NOW)
+    forecast = forecast_changes(desired, world, plan_of(desired, world, memory), memory, NOW)
     assert forecast.changes == ()
     assert {hold.service: hold.reason for hold in forecast.holds} == {
         "worker": Reason.SERVICE_BUSY,
@@ -145,14 +145,17 @@ def test_forecast_promises_no_rollout_behind_a_stuck_wave() -> None:
     }
 
 
-@pytest.mark.parametrize("by", list(By))
-def test_a_version_that_the_canary_has_left_goes_to_nobody_else(by: By) -> None:
+@pytest.mark.parametrize("by", list(QuarantineCause))
+def test_a_version_that_the_canary_has_left_goes_to_nobody_else(by: QuarantineCause) -> None:
     """Whatever the verdict, the version has not proved itself."""
     mark = {"vault-bridge.aside.id-worker": Quarantine(by, "2026-11-03T00:00:00Z", "why").write()}
     plan = in_waves(ALL, mark)
     others = {name: what for name, what in reasons(plan).items() if name != "worker"}
     assert "api" not in rolls(plan)
-    failed = {By.FAILURE: Reason.FAILED_ELSEWHERE, By.SUSPECT: Reason.TRIED_ALONE}
+    failed = {
+        QuarantineCause.FAILURE: Reason.FAILED_ELSEWHERE,
+        QuarantineCause.SUSPECT: Reason.TRIED_ALONE,
+    }
     held = failed.get(by, Reason.WAITING_FOR_WAVE)
     assert {reason for _, reason in others.values()} == {held}
 
@@ -232,7 +235,7 @@ def test_a_plan_shows_the_waves_in_their_order() -> None:
     desired = desired_of(*ALL, rollout=Rollout(max_in_flight=1, waves=CANARY))
     services = [service_of(name, "db_v1", **EARLY) for name in ALL]
     world = world_of(document(2), [secret_of(1), secret_of(2)], services)
-    forecast = foresee(desired, world, plan_of(desired, world), Memory(), NOW)
+    forecast = forecast_changes(desired, world, plan_of(desired, world), Memory(), NOW)
     waves = [(change.service, change.wave) for change in forecast.changes if change.service]
     assert waves == [("worker", 1), ("api", 2), ("web_1", 2), ("other", 3)]
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.text.times import moment
+from bridge.model.text.times import parse_seconds
 from tests.support.fakes import LATE
 from tests.unit.decide.files_shop import Shop
 
@@ -23,7 +23,7 @@ def shop_with(bake, monitor, action="rollback"):
 
 
 def newest(shop):
-    return shop.look().mirrors_of("default", "db")[0]
+    return shop.look().versions_of("default", "db")[0]
 
 
 def seconds_up_when_good(shop):
@@ -34,7 +34,7 @@ def seconds_up_when_good(shop):
             break
     assert shop.swarm.service(shop.service)["UpdateStatus"]["State"] == "completed"
     (task,) = (task for task in shop.look().tasks if task.running)
-    return moment(newest(shop).good) - task.seen
+    return parse_seconds(newest(shop).good) - task.seen
 
 
 @pytest.mark.parametrize(("bake", "monitor"), [(30, 30), (30, 5), (5, 30)])

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.check.adoption import hold_message
-from bridge.decide.services.files import files_of
+from bridge.decide.services.files import service_files_of
 from bridge.model.configuration.desired import Desired, FileFields, Mapping
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
@@ -15,15 +15,15 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import Reference
-from bridge.model.swarm.spec import Swap, moved
+from bridge.model.swarm.spec import Swap, references_after_swap
 from tests.support.builders import (
     actions_of,
     desired_of,
     document,
-    foreign,
     plan_of,
     secret_of,
     service_of,
+    unmanaged_secret,
     wanted,
     world_of,
 )
@@ -60,7 +60,7 @@ def after(plan: Plan, *references: Reference) -> list[Reference]:
     (roll,) = actions_of(plan, RollService)
     raw: list[object] = [reference.write() for reference in references]
     for swap in roll.swaps:
-        raw = list(moved(raw, swap))  # type: ignore[arg-type]
+        raw = list(references_after_swap(raw, swap))  # type: ignore[arg-type]
     return [Reference.read(entry) for entry in raw]  # type: ignore[arg-type]
 
 
@@ -165,7 +165,7 @@ def test_7_all_targets_of_a_hand_made_secret_are_taken_over() -> None:
     """Otherwise the service would have two contents of one secret (I2)."""
     references = (ref("db", of="db"), ref("/etc/db", *PRIVATE, of="db"), ref("x", of="db_v9"))
     for file in (FileFields(uid="5"), FileFields("db", uid="5")):
-        plan = plan_of(configured(file), world(*references, others=(foreign("db"),)))
+        plan = plan_of(configured(file), world(*references, others=(unmanaged_secret("db"),)))
         assert after(plan, *references) == [
             ref("db", "5", "0", 0o444, of="db_v2"),
             ref("/etc/db", *PRIVATE, of="db_v2"),
@@ -215,7 +215,7 @@ def test_conflict_between_two_targets_of_one_secret_is_detected() -> None:
 
 def test_choice_between_several_hand_made_secrets_is_held() -> None:
     """The exceptions are one under the default target, or one that the configuration names."""
-    others = (foreign("db"), foreign("db_v7"))
+    others = (unmanaged_secret("db"), unmanaged_secret("db_v7"))
     apart = (ref("a", of="db"), ref("b", of="db_v7"))
     plan = plan_of(configured(FileFields()), world(*apart, others=others))
     assert not actions_of(plan, RollService)
@@ -263,14 +263,14 @@ def test_rollback_restores_the_order_of_the_references(added: tuple[FileFields, 
         restore=(before[0].write(), before[2].write()),
     )
     raw = [entry.write() for entry in now]
-    assert list(map(Reference.read, moved(raw, swap))) == before
+    assert list(map(Reference.read, references_after_swap(raw, swap))) == before
 
 
 def test_a_service_that_is_not_mapped_keeps_all_its_files() -> None:
     """I3."""
     references = (ref("a", *PRIVATE), ref("b"))
     state = world(*references)
-    files = files_of(
+    files = service_files_of(
         state.swarm.services[0], "db", (), frozenset({"id-db_v1", "id-db_v2"}), state.swarm
     )
     assert (files.references, files.edits, files.adds) == (references, (), ())
@@ -304,9 +304,9 @@ def test_renamed_secret_replaces_the_reference_to_its_former_name() -> None:
 def test_check_names_adopt_for_a_hand_made_secret_that_has_the_target() -> None:
     files = (FileFields(target="key"),)
     (secret,) = configured(*files).secrets
-    swarm = world(ref("key", of="db-2024"), others=(foreign("db-2024"),)).swarm
+    swarm = world(ref("key", of="db-2024"), others=(unmanaged_secret("db-2024"),)).swarm
     (service,) = swarm.services
-    hold = files_of(service, "db", files, set(), swarm).hold
+    hold = service_files_of(service, "db", files, set(), swarm).hold
     assert hold
     message = hold_message(hold, secret, files, service, swarm)
     assert "`vault-bridge adopt db --pattern db-2024`" in message
@@ -315,5 +315,5 @@ def test_check_names_adopt_for_a_hand_made_secret_that_has_the_target() -> None:
 def test_a_target_for_one_of_several_files_must_name_its_file() -> None:
     api = service_of("api")
     swarm = world_of(document(1), [], [api]).swarm
-    files = files_of(api, "db", (FileFields("x"),), set(), swarm, named=("user", "ca"))
+    files = service_files_of(api, "db", (FileFields("x"),), set(), swarm, named=("user", "ca"))
     assert files.hold.reason == Reason.FIELD_MISSING

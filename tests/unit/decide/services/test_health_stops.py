@@ -82,7 +82,7 @@ def test_a_rollback_gets_no_longer_bake():
     scene.swarm.runs["api"] = [10]
     rotate(scene)
     scene.until(lambda: scene.up == ["db1"], 30)
-    scene.until(lambda: scene.version(1).rolled(scene.api), 36)
+    scene.until(lambda: scene.version(1).finished_rollout_to(scene.api), 36)
 
 
 @pytest.mark.parametrize("outage", [2, 30])

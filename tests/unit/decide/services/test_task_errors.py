@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.services.progress import NO_ERROR, last_error, progress_of
+from bridge.decide.services.progress import CLEAN_EXIT_MESSAGE, last_error, progress_of
 from bridge.model.configuration.desired import ServiceKind
 from tests.support.builders import service_of, task_of
 
@@ -21,7 +21,7 @@ def test_latest_error_is_reported_even_if_later_tasks_exited_without_one() -> No
 def test_a_failed_health_check_leaves_no_error() -> None:
     """Neither the engine nor the service's log says why the version failed, so the bridge does."""
     done = task_of(API, "db_v2", state="complete", desired_state="shutdown")
-    assert last_error([done], API.secret_ids) == NO_ERROR
+    assert last_error([done], API.secret_ids) == CLEAN_EXIT_MESSAGE
     assert not last_error([done], frozenset({"id-db_v3"}))
     assert not last_error([task_of(API, "db_v2")], API.secret_ids)
 
@@ -29,7 +29,7 @@ def test_a_failed_health_check_leaves_no_error() -> None:
 def test_kind_is_advised_only_where_it_is_not_set() -> None:
     done = task_of(API, "db_v2", state="complete", desired_state="shutdown")
     for kind in (None, *ServiceKind):
-        error = progress_of(replace(API, declared=kind), (done,), API.secret_ids).error
+        error = progress_of(replace(API, configured_kind=kind), (done,), API.secret_ids).error
         assert "exited with code 0" in error
         assert ("`kind: " in error) == (kind is None)
 

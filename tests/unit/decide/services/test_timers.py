@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.services.trials import trials_of
-from bridge.decide.services.workers import longest_run, runs_of, usual_run
+from bridge.decide.services.trials import alias_trials_of
+from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds, worker_exits_of
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate, WakeUpdater
-from bridge.model.cycle.memory import Memory, Trial
+from bridge.model.cycle.memory import AliasTrial, Memory
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.ended_tasks import with_ends_dated
+from bridge.model.swarm.finished_tasks import with_finish_times_corrected
 from bridge.model.swarm.service import UpdateState
 from tests.support.builders import (
     NOW,
@@ -35,8 +35,8 @@ from tests.unit.decide.services.worker_scenes import (
 )
 
 TIMER = replace(API, restart_delay=3600.0, always_restarts=True)
-WORKER = replace(API, declared=ServiceKind.WORKER)
-SERVER = replace(API, declared=ServiceKind.SERVER)
+WORKER = replace(API, configured_kind=ServiceKind.WORKER)
+SERVER = replace(API, configured_kind=ServiceKind.SERVER)
 
 
 def rolling(tasks, run, service=API, **record):
@@ -60,7 +60,7 @@ def ran_once(seconds=2.0, ago=100.0):
 
 def measured(service, tasks, record=None, measure=True):
     context = Context(DESIRED, world(tasks, record, service), Memory(), NOW)
-    return usual_run(context.swarm.services[0], context, measure=measure)
+    return usual_run_seconds(context.swarm.services[0], context, measure=measure)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ def test_a_first_rollout_that_replaces_a_dead_credential_makes_no_worker_a_serve
 
 def test_exits_on_a_failing_version_make_no_server_a_worker():
     context = Context(DESIRED, rolling(ran_once(), 0.0, TIMER), Memory(), NOW)
-    assert usual_run(context.swarm.services[0], context, measure=False) == 0.0
+    assert usual_run_seconds(context.swarm.services[0], context, measure=False) == 0.0
 
 
 def test_a_timer_bakes_on_one_run_that_nobody_saw():
@@ -120,7 +120,7 @@ OTHER_SPECS = [{"secret_ids": frozenset({"id-db_v3"})}, {"release": "another ima
 
 @pytest.mark.parametrize("spec", OTHER_SPECS)
 def test_a_run_that_outlives_a_failed_update_is_regular_and_counts_in_full(spec):
-    tasks = with_ends_dated(with_a_failed_update(130, **spec))
+    tasks = with_finish_times_corrected(with_a_failed_update(130, **spec))
     assert condition(world(tasks, None, TIMER)).state == State.SYNCED
     assert measured(TIMER, tasks) == 60.0
 
@@ -130,15 +130,15 @@ def test_a_run_that_outlives_a_failed_update_is_regular_and_counts_in_full(spec)
 def test_a_run_before_a_failed_update_shows_nothing_about_the_time_after_it(spec, misdated):
     """A node's clock may be ahead, and a node that reconnects writes its ended tasks again."""
     exited, *later = with_a_failed_update(50, **spec)
-    tasks = with_ends_dated([replace(exited, **misdated), *later])
+    tasks = with_finish_times_corrected([replace(exited, **misdated), *later])
     context = Context(DESIRED, world(tasks, None, TIMER), Memory(), NOW)
-    runs = runs_of(context.swarm.services[0], context)
+    runs = worker_exits_of(context.swarm.services[0], context)
     assert exited.id in runs.exited
     assert exited.id not in runs.regular | runs.resting
 
 
 def test_a_server_with_a_long_restart_delay_is_no_timer():
-    server = replace(TIMER, serves=True)
+    server = replace(TIMER, looks_like_server=True)
     assert measured(server, ran_once()) == 0.0
     result = condition(world(ran_once(), None, server))
     assert result.state == State.DEGRADED
@@ -221,8 +221,8 @@ def after_minutes(minutes, tasks, service, **record):
         (TIMER, 3600, 20, False),
         (WORKER, 60, 1.5, False),
         (WORKER, 3600, 1, True),
-        (replace(TIMER, declared=ServiceKind.WORKER), 0, 9, False),
-        (replace(TIMER, declared=ServiceKind.WORKER), 0, 11, True),
+        (replace(TIMER, configured_kind=ServiceKind.WORKER), 0, 9, False),
+        (replace(TIMER, configured_kind=ServiceKind.WORKER), 0, 11, True),
     ],
 )
 def test_a_run_that_has_not_ended_proves_only_by_outlasting(service, longest, minutes, is_proved):
@@ -271,12 +271,12 @@ def test_the_wait_for_its_delay_is_no_part_of_a_run():
 
 def test_a_first_run_that_outlasts_the_delay_counts_in_full():
     swarm = world(ran_once(70), None, replace(TIMER, restart_delay=60.0)).swarm
-    assert longest_run(swarm.services[0], swarm) == 70
+    assert longest_run_seconds(swarm.services[0], swarm) == 70
 
 
 @pytest.mark.parametrize(("tasks", "seconds"), [(ran_once(), 1), (ran_once()[1:], 0)])
 def test_a_timers_delay_counts_towards_a_trial_only_after_a_run(tasks, seconds):
     key = (API.id, "id-db_v2")
-    memory = Memory(trials={key: Trial(looked=NOW - 1)})
+    memory = Memory(trials={key: AliasTrial(looked=NOW - 1)})
     context = Context(DESIRED, rolling(tasks, 2.0, TIMER), memory, NOW)
-    assert trials_of(context)[key].current == seconds
+    assert alias_trials_of(context)[key].current == seconds

@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from bridge.decide.services.unstarted import swarmed_back
+from bridge.decide.services.unstarted import start_error_behind_rollback
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
+from bridge.model.stored.marks import BlockedRollout, Quarantine, QuarantineCause, RollRecord
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ASIDE, BLOCKED, ROLL
+from bridge.model.versions.labels import BLOCKED, QUARANTINE, ROLL
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -70,7 +70,7 @@ def judged(
 
 def nobody_is_blamed(plan: Plan) -> bool:
     """Return whether a plan quarantines nothing."""
-    return not any(key.startswith(ASIDE) for n in actions_of(plan, Annotate) for key in n.put)
+    return not any(key.startswith(QUARANTINE) for n in actions_of(plan, Annotate) for key in n.put)
 
 
 # --- tasks that never started ---------------------------------------------------------------------
@@ -199,7 +199,7 @@ def test_only_tasks_of_the_latest_update_explain_swarms_rollback(
     error = "task: non-zero exit (3)"
     stopped = task_of(API, "db_v1", "key_v1", number=2, state="failed", error=error, seen=crashed)
     moved = (refused if words else stopped).secret_ids
-    assert swarmed_back([refused, stopped], moved) == words
+    assert start_error_behind_rollback([refused, stopped], moved) == words
 
 
 def test_two_versions_that_moved_together_are_no_suspects() -> None:
@@ -416,15 +416,15 @@ def test_no_further_generation_is_issued_for_a_service_that_does_not_start() -> 
 
 
 def test_damaged_block_is_ignored() -> None:
-    assert Blocked.read("{") is None
-    assert Blocked.read("[]") is None
+    assert BlockedRollout.read("{") is None
+    assert BlockedRollout.read("[]") is None
     damaged = {f"{BLOCKED}id-api": "x"}
     assert actions_of(plan_after_rollback(damaged), RollService)
 
 
 def test_quarantined_version_is_not_retried_for_having_been_blocked() -> None:
     """I11."""
-    failed = {f"{ASIDE}.id-api": Quarantine(By.FAILURE, "t", "died").write()}
+    failed = {f"{QUARANTINE}.id-api": Quarantine(QuarantineCause.FAILURE, "t", "died").write()}
     plan = plan_after_rollback(mark(9999.0), failed)
     assert not actions_of(plan, RollService)
     assert plan.conditions[0].reason == Reason.ROLL_FAILED
@@ -486,4 +486,4 @@ def test_inconsistent_read_does_not_drop_a_block(torn: bool, over: bool) -> None
 
 def test_rollback_for_a_task_of_the_preceding_deploy_does_not_blame_the_version():
     refused = task_of(API, "db_v1", state="rejected", error=NO_IMAGE)
-    assert swarmed_back([refused], frozenset({"id-db_v2"})) == NO_IMAGE
+    assert start_error_behind_rollback([refused], frozenset({"id-db_v2"})) == NO_IMAGE

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.probe import Probe, Verification, Verified
+from bridge.model.configuration.probe import Probe, Verification, VerificationResult
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -64,15 +64,15 @@ def test_a_roll_is_done_once_the_service_was_verified() -> None:
     assert reported(plan) == (State.ROLLING, Reason.VERIFYING, "it is being verified")
     assert (marks(plan), plan.finished) == ([], False)
 
-    open_yet = replace(world, verified={wanted: Verified(None, "status 503")})
+    open_yet = replace(world, verified={wanted: VerificationResult(None, "status 503")})
     plan = plan_of(DESIRED, open_yet, memory, NOW + 3)
     assert reported(plan)[2] == "it is being verified, and has yet to pass: status 503"
 
-    passed = replace(world, verified={wanted: Verified(True)})
+    passed = replace(world, verified={wanted: VerificationResult(True)})
     plan = plan_of(DESIRED, passed, memory, NOW + 3)
     assert (marks(plan), plan.verifications) == (["vault-bridge.roll.id-api"], (wanted,))
 
-    failed = replace(world, verified={wanted: Verified(False, "status 503")})
+    failed = replace(world, verified={wanted: VerificationResult(False, "status 503")})
     plan = plan_of(DESIRED, failed, memory, NOW + 3)
     assert marks(plan) == ["vault-bridge.aside.id-api"]
     message = "its verification failed: status 503"
@@ -83,7 +83,7 @@ def test_good_version_is_not_blamed_for_a_failed_verification() -> None:
     """The service is blamed. Its verification goes on, and nobody waits for it meanwhile."""
     world, memory = baked(GOOD | under_way("api"))
     (wanted,) = plan_of(DESIRED, world, memory, NOW + 3).verifications
-    failed = replace(world, verified={wanted: Verified(False, "status 503")})
+    failed = replace(world, verified={wanted: VerificationResult(False, "status 503")})
     plan = plan_of(DESIRED, failed, memory, NOW + 3)
     assert reported(plan)[:2] == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
     assert (plan.rolling, plan.verifications) == (False, (wanted,))
@@ -98,7 +98,7 @@ def test_service_is_not_rolled_back_to_an_expiring_credential(age: float, mark: 
     world = leased_world(secrets, [service], {"db_v1": old(age)})
     memory = after(desired, world, 1.0, 2.0, 3.0)[1]
     (wanted,) = plan_of(desired, world, memory, NOW + 3).verifications
-    failed = replace(world, verified={wanted: Verified(False, "status 503")})
+    failed = replace(world, verified={wanted: VerificationResult(False, "status 503")})
     assert marks(plan_of(desired, failed, memory, NOW + 3)) == [f"vault-bridge.{mark}.id-api"]
 
 
@@ -108,9 +108,9 @@ def test_version_that_somebody_else_deployed_is_good_once_it_is_verified() -> No
     plan = plan_of(DESIRED, world, memory, NOW + 3)
     (wanted,) = plan.verifications
     assert (marks(plan), reported(plan)[1]) == ([], Reason.VERIFYING)
-    passed = replace(world, verified={wanted: Verified(True)})
+    passed = replace(world, verified={wanted: VerificationResult(True)})
     assert marks(plan_of(DESIRED, passed, memory, NOW + 3)) == ["vault-bridge.good"]
-    failed = replace(world, verified={wanted: Verified(False, "status 503")})
+    failed = replace(world, verified={wanted: VerificationResult(False, "status 503")})
     plan = plan_of(DESIRED, failed, memory, NOW + 3)
     assert marks(plan) == ["vault-bridge.aside.id-api"]
     assert reported(plan)[1] == Reason.SERVICE_UNHEALTHY

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.services.workers import runs_of, usual_run
+from bridge.decide.services.workers import usual_run_seconds, worker_exits_of
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
@@ -76,7 +76,7 @@ def test_two_short_runs_without_a_regular_one_fail_a_rollout(runs, reason):
 
 def test_a_reconnecting_node_lengthens_no_run():
     """It rewrites its finished tasks."""
-    assert not runs_of(API, context(slot(3, ago=90, written=NOW))).regular
+    assert not worker_exits_of(API, context(slot(3, ago=90, written=NOW))).regular
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_a_reconnecting_node_lengthens_no_run():
     ids=["shortest", "short runs", "stays up since", "no exit yet", "version in doubt"],
 )
 def test_the_usual_run(tasks, record, measure, expected):
-    assert usual_run(API, context(tasks, record), measure=measure) == expected
+    assert usual_run_seconds(API, context(tasks, record), measure=measure) == expected
 
 
 def stopped_for_an_exit(update, *secrets):

@@ -8,7 +8,7 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import Blocked, RollRecord
+from bridge.model.stored.marks import BlockedRollout, RollRecord
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import BLOCKED, GOOD, ROLL
 from tests.support.builders import (
@@ -38,13 +38,13 @@ def opened(*before: str, **more: Any) -> dict[str, str]:
 def mark(ago: float = 0.0, **more: Any) -> dict[str, str]:
     """Return the label of a rollout of ``api`` that was blocked some seconds ago."""
     fields: dict[str, Any] = {"reason": Reason.IMAGE_MISSING, "why": NO_IMAGE, "back": True} | more
-    return {f"{BLOCKED}id-api": Blocked(at=timestamp(NOW - ago), **fields).write()}
+    return {f"{BLOCKED}id-api": BlockedRollout(at=timestamp(NOW - ago), **fields).write()}
 
 
-def blocks(plan: Plan) -> dict[str, Blocked]:
+def blocks(plan: Plan) -> dict[str, BlockedRollout]:
     """Return the blocks that a plan writes, by Docker secret."""
     marks = {
-        note.docker_name: Blocked.read(text)
+        note.docker_name: BlockedRollout.read(text)
         for note in actions_of(plan, Annotate)
         for key, text in note.put.items()
         if key.startswith(BLOCKED)

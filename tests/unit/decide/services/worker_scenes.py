@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory
 from bridge.model.stored.marks import RollRecord
@@ -51,5 +51,5 @@ def condition(*worlds):
     """Return the condition in the last world, after a cycle a second in each of the others."""
     memory = Memory()
     for ago, earlier in zip(range(len(worlds) - 1, 0, -1), worlds, strict=False):
-        memory = remember(DESIRED, memory, earlier, (), NOW - ago)
+        memory = next_memory(DESIRED, memory, earlier, (), NOW - ago)
     return plan_of(DESIRED, worlds[-1], memory).conditions[0]

@@ -6,17 +6,17 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.advice import next_steps
+from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.step import Command, OwnSteps, Step, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, State
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.versions import source
 from bridge.sources.kinds import KINDS
 from tests.support.builders import (
-    BORN,
+    PATH_CREATED,
     desired_of,
     document,
     plan_of,
@@ -34,7 +34,7 @@ def held(reason, **fields):
 
 
 def actions(condition, **arguments):
-    return [step.action for step in next_steps(condition, **arguments)]
+    return [step.action for step in advice_steps_for(condition, **arguments)]
 
 
 def test_a_reason_has_steps_if_somebody_acts_on_it():
@@ -69,8 +69,8 @@ def test_a_command_stands_in_the_action_and_not_in_the_words():
 def test_a_futile_command_is_left_out():
     failed = held(Reason.ROLL_FAILED, kind="database")
     assert Command("retry") in actions(failed)
-    assert Command("retry") not in actions(replace(failed, futile=frozenset({"retry"})))
-    assert Command("rotate") in actions(replace(failed, futile=frozenset({"retry"})))
+    assert Command("retry") not in actions(replace(failed, futile_commands=frozenset({"retry"})))
+    assert Command("rotate") in actions(replace(failed, futile_commands=frozenset({"retry"})))
 
 
 @pytest.mark.parametrize(("versions", "writes_first"), [((), False), ((1,), True)])
@@ -81,7 +81,7 @@ def test_a_path_that_was_never_seen_is_taken_for_mistyped(versions, writes_first
 
 @pytest.mark.parametrize("pause", ["", "db"])
 def test_a_pause_comes_after_the_cause_and_only_once(pause):
-    failed = held(Reason.ROLL_FAILED, kind="kv", pause=pause, futile=frozenset({"resume"}))
+    failed = held(Reason.ROLL_FAILED, kind="kv", pause=pause, futile_commands=frozenset({"resume"}))
     *others, last = actions(failed, gates=[Reason.PAUSED])
     assert last == Command("resume", for_all=not pause)
     assert last not in others
@@ -90,8 +90,8 @@ def test_a_pause_comes_after_the_cause_and_only_once(pause):
 def test_each_service_gets_its_own_steps():
     own = tuple(OwnSteps(Reason.WOULD_RERUN, name, (Step(f"fix {name}"),)) for name in "ab")
     condition = held(Reason.WOULD_RERUN, own_steps=own)
-    assert [step.text for step in next_steps(condition)] == ["fix a", "fix b"]
-    assert [step.text for step in next_steps(condition, service="b")] == ["fix b"]
+    assert [step.text for step in advice_steps_for(condition)] == ["fix a", "fix b"]
+    assert [step.text for step in advice_steps_for(condition, service="b")] == ["fix b"]
 
 
 def _after_refusal(request, *secrets):
@@ -101,13 +101,19 @@ def _after_refusal(request, *secrets):
     return actions(condition, cause=Reason.WISH_REFUSED)
 
 
-@pytest.mark.parametrize(("by", "command"), [(By.FAILURE, "retry"), (By.OPERATOR, "resume")])
+@pytest.mark.parametrize(
+    ("by", "command"), [(QuarantineCause.FAILURE, "retry"), (QuarantineCause.OPERATOR, "resume")]
+)
 def test_a_refused_resync_gets_the_command_that_lifts_the_quarantine(by, command):
-    second = secret_of(2, labels={aside_label("id-api"): Quarantine(by, BORN, "why").write()})
-    advised = _after_refusal(OperatorRequest(do=Do.RESYNC, at=BORN), secret_of(1), second)
+    second = secret_of(
+        2, labels={quarantine_label_name("id-api"): Quarantine(by, PATH_CREATED, "why").write()}
+    )
+    advised = _after_refusal(
+        OperatorRequest(do=RequestCommand.RESYNC, at=PATH_CREATED), secret_of(1), second
+    )
     assert advised == [Command(command), Command("resync")]
 
 
 def test_a_refused_rollback_is_advised_by_name():
-    request = OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1)
+    request = OperatorRequest(do=RequestCommand.ROLLBACK, at=PATH_CREATED, to=1)
     assert Command("rollback", to="db_v1") in _after_refusal(request, secret_of(1), secret_of(2))

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, UNUSED
 from tests.support.builders import (
@@ -26,8 +26,8 @@ def test_no_value_is_called_unused_while_the_newest_version_has_failed(has_faile
     api, at = service_of("api", "db_v2"), timestamp(LONG_AGO)
     secrets = [secret_of(1, labels={GOOD: at, UNUSED: at}), secret_of(2, labels={GOOD: at})]
     if has_failed:
-        failure = Quarantine(By.FAILURE, at, "a task did not stay up on it")
-        secrets.append(secret_of(3, labels={aside_label(api.id): failure.write()}))
+        failure = Quarantine(QuarantineCause.FAILURE, at, "a task did not stay up on it")
+        secrets.append(secret_of(3, labels={quarantine_label_name(api.id): failure.write()}))
     (db,) = plan_of(desired_of("api"), world_of(document(len(secrets)), secrets, [api])).conditions
     expected = (Reason.ROLL_FAILED, ()) if has_failed else (Reason.UP_TO_DATE, (1,))
     assert (db.reason, db.unused) == expected

@@ -4,19 +4,19 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.cycle import decide_in_steps
+from bridge.decide.cycle import decide_with_steps
 from bridge.decide.decision import Decision
 from bridge.decide.status.findings import findings_of
-from bridge.decide.status.reported import reported_findings
-from bridge.decide.status.subject import Subject, User
+from bridge.decide.status.other_findings import non_rollout_findings
+from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.findings import leading, outranked
+from bridge.model.cycle.findings import outranked_findings, top_ranked
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.stored.verdicts import Refusal
+from bridge.model.stored.refusals import RefusedWrite
 from tests.support.builders import NOW, desired_of, document, secret_of, service_of, world_of
 from tests.unit.decide.inputs.tree_scenes import TREE
 from tests.unit.decide.rollout.damage_scenes import FAILED_ON_WEB, REJECTED
@@ -28,7 +28,7 @@ def decided(labels=GOOD, *, inferred=False, **swarm):
     secrets = [secret_of(1, labels=labels), secret_of(1, name="old")]
     world = world_of(document(1), secrets, [service_of("api", "db_v1")], **swarm)
     world = replace(world, vault=replace(world.vault, inferred=inferred))
-    return decide_in_steps(desired_of("api"), world, Memory(), NOW)
+    return decide_with_steps(desired_of("api"), world, Memory(), NOW)
 
 
 def hold(reason=Reason.PAUSED, **fields):
@@ -37,12 +37,12 @@ def hold(reason=Reason.PAUSED, **fields):
 
 def user(state, name="api", **fields):
     finding = hold(service=name).as_finding(Rank.PROGRESS, state)
-    return User(name, 1, AskedBy.FILE, [replace(finding, **fields)])
+    return ServiceOfSecret(name, 1, AskedBy.FILE, [replace(finding, **fields)])
 
 
 def findings(steps, target_fields=(), **fields):
     target = replace(steps.versions.targets[0], **dict(target_fields))
-    return findings_of(Subject(name="db", target=target, **fields), steps.context)
+    return findings_of(StatusRow(name="db", target=target, **fields), steps.context)
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,9 @@ def findings(steps, target_fields=(), **fields):
     ],
 )
 def test_the_next_version_comes_before_a_held_service(version_hold, rank):
-    assert findings(decided(), {"hold": version_hold}, users=[user(State.HELD)]).shown.rank == rank
+    assert (
+        findings(decided(), {"hold": version_hold}, services=[user(State.HELD)]).shown.rank == rank
+    )
 
 
 @pytest.mark.parametrize(
@@ -70,7 +72,7 @@ def test_stored_trouble_is_reported_only_while_it_holds_something_up(fields, ran
     assert findings(decided(**fields)).shown.rank == rank
 
 
-REFUSED = {"db": Refusal(Reason.SWARM_REFUSED, "no", THEN, ("api",))}
+REFUSED = {"db": RefusedWrite(Reason.SWARM_REFUSED, "no", THEN, ("api",))}
 
 
 @pytest.mark.parametrize("inferred", [False, True])
@@ -81,10 +83,14 @@ def test_a_refusal_without_a_due_action_counts_only_if_vault_was_not_read(inferr
 
 
 def test_a_refusal_or_a_lost_release_concerns_only_its_service():
-    users = [user(State.ROLLING), user(State.ROLLING, "web"), User("shop", 1, AskedBy.FILE, [])]
+    users = [
+        user(State.ROLLING),
+        user(State.ROLLING, "web"),
+        ServiceOfSecret("shop", 1, AskedBy.FILE, []),
+    ]
     holds = [hold(Reason.RELEASE_ROLLED_BACK, service="shop")]
-    completed = findings(decided(refusals=REFUSED), users=users, holds=holds).users
-    ranks = [leading(each.findings).rank for each in completed]
+    completed = findings(decided(refusals=REFUSED), services=users, holds=holds).services
+    ranks = [top_ranked(each.findings).rank for each in completed]
     assert ranks == [Rank.UPDATE_REFUSED, Rank.PROGRESS, Rank.RELEASE_LOST]
 
 
@@ -92,12 +98,12 @@ def test_a_refusal_or_a_lost_release_concerns_only_its_service():
     ("refusals", "rank"),
     [
         ({}, Rank.EXPIRES_IN_OUTAGE),
-        ({"db": Refusal(Reason.VAULT_UNREACHABLE, "no", THEN)}, Rank.REFUSED),
+        ({"db": RefusedWrite(Reason.VAULT_UNREACHABLE, "no", THEN)}, Rank.REFUSED),
     ],
 )
 def test_an_undated_expiry_yields_only_to_the_outage_itself(refusals, rank):
     alarm = hold(Reason.LEASE_ENDING, cause=Reason.VAULT_UNREACHABLE)
-    shown = findings(decided(refusals=refusals), users=[user(State.ROLLING)], alarm=alarm).shown
+    shown = findings(decided(refusals=refusals), services=[user(State.ROLLING)], alarm=alarm).shown
     assert shown.rank == rank
 
 
@@ -106,13 +112,13 @@ def test_an_undated_expiry_yields_only_to_the_outage_itself(refusals, rank):
     [({}, 1), ({"message": "it failed on api", "is_named": True}, 1), ({"message": ""}, 0)],
 )
 def test_a_message_names_its_service_once(fields, times):
-    shown = findings(decided(), users=[user(State.HELD, **fields)]).shown
+    shown = findings(decided(), services=[user(State.HELD, **fields)]).shown
     assert shown.message.count("api") == times
 
 
 def test_a_finding_without_a_message_is_not_listed():
     shown = hold().as_finding(Rank.PAUSED)
-    assert not outranked([shown, replace(shown, message="")], shown)
+    assert not outranked_findings([shown, replace(shown, message="")], shown)
 
 
 @pytest.mark.parametrize("is_of_tree", [False, True])
@@ -121,7 +127,7 @@ def test_the_configuration_is_named_only_for_a_secret_of_no_tree(is_of_tree):
     tree = replace(TREE, name="{path}") if is_of_tree else TREE
     context = replace(context, desired=replace(context.desired, trees=(tree,)))
     assert (
-        "configuration" in findings_of(Subject(name="old"), context).shown.message
+        "configuration" in findings_of(StatusRow(name="old"), context).shown.message
     ) != is_of_tree
 
 
@@ -141,7 +147,7 @@ def test_a_hold_beside_the_rollout_is_ranked_by_its_step(step, held, ranks):
     decisions = dict.fromkeys(("decision", "leases", "aliases", "unmet"), Decision())
     decisions[step] = Decision(holds=(held,))
     context = replace(steps.context, unmet=decisions.pop("unmet").holds)
-    reported = reported_findings(steps.versions.targets, context, **decisions)
+    reported = non_rollout_findings(steps.versions.targets, context, **decisions)
     assert [finding.rank for finding in reported] == ranks
 
 
@@ -156,4 +162,4 @@ def test_each_worse_report_on_a_service_displaces_the_earlier_ones():
         (State.DEGRADED, Reason.ROLL_FAILED),
     ):
         rollout.report("db", state, reason)
-        assert leading(rollout.findings["db"]).reason == reason
+        assert top_ranked(rollout.findings["db"]).reason == reason

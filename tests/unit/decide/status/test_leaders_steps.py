@@ -8,14 +8,14 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.status.advice import next_steps
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.status.advice import advice_steps_for
 from bridge.decide.versions import choose
 from bridge.model.advice.step import Shell, Step
 from bridge.model.advice.stored import read_steps, write_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.leadership import read_seen, write_seen
+from bridge.model.cycle.leadership import read_vault_errors, write_vault_errors
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -32,10 +32,12 @@ def test_the_steps_of_each_reason_are_the_same(monkeypatch, reason, own):
         patch.setattr(choose, "find_target", lambda *a: replace(find(*a), create=None, hold=hold))
         leaders = decide(desired, world, Memory(), NOW)
 
-    vault = infer_vault(desired, world.swarm, NOW, read_seen(write_seen(leaders.seen)))
+    vault = infer_vault_view(
+        desired, world.swarm, NOW, read_vault_errors(write_vault_errors(leaders.seen))
+    )
     commands = decide(desired, World(vault, world.swarm), Memory(), NOW)
 
-    assert next_steps(commands.conditions[0]) == next_steps(leaders.conditions[0])
+    assert advice_steps_for(commands.conditions[0]) == advice_steps_for(leaders.conditions[0])
 
 
 def test_every_kind_of_step_survives_the_label():
@@ -45,5 +47,5 @@ def test_every_kind_of_step_survives_the_label():
 
 @pytest.mark.parametrize("steps", [3, [], [{"db": 3}], [{"db": [{"text": "", "later": 1}]}]])
 def test_unreadable_steps_do_not_hide_the_hold(steps):
-    seen = read_seen(json.dumps({"db": ["NotOwned", "taken", False, 1], "/steps": steps}))
+    seen = read_vault_errors(json.dumps({"db": ["NotOwned", "taken", False, 1], "/steps": steps}))
     assert [(error.reason, error.steps) for error in seen.values()] == [(Reason.NOT_OWNED, ())]

@@ -7,18 +7,18 @@ from itertools import combinations
 import pytest
 from rich.console import Console
 
-from bridge.decide.cycle import decide_in_steps
-from bridge.decide.rollout.situations.outlook import Outlook, outlook_of
+from bridge.decide.cycle import decide_with_steps
+from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.status import summary
-from bridge.model.cycle.findings import StatusFinding, leading, outranked
-from bridge.model.cycle.memory import Memory, SecondLook
+from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
+from bridge.model.cycle.memory import Memory, PendingConfirmation
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.documents import Unreadable
 from bridge.report.status.exits import exit_code
-from bridge.report.status.one_secret import print_one
+from bridge.report.status.one_secret import print_secret_details
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -60,8 +60,8 @@ def decided_with(*problems):
         pauses=pauses,
         has_state=Reason.STATE_LOST not in problems,
     )
-    memory = Memory(second_looks={"db": SecondLook(Reason.PERMISSION_DENIED, NOW - 60)})
-    return decide_in_steps(desired_of(secrets=[secret]), world, memory, NOW)
+    memory = Memory(second_looks={"db": PendingConfirmation(Reason.PERMISSION_DENIED, NOW - 60)})
+    return decide_with_steps(desired_of(secrets=[secret]), world, memory, NOW)
 
 
 @pytest.mark.parametrize(("worse", "other"), list(combinations(WORST_FIRST, 2)))
@@ -71,7 +71,9 @@ def test_the_worse_problem_leads_and_status_prints_both(worse, other):
     assert condition.reason == worse
     out = io.StringIO()
     console = Console(file=out, width=300)
-    print_one(condition, decided.context.swarm, "default", console, NOW, holds=decided.plan.holds)
+    print_secret_details(
+        condition, decided.context.swarm, "default", console, NOW, holds=decided.plan.holds
+    )
     assert [out.getvalue().count(f"({reason})") for reason in (worse, other)] == [1, 1]
 
 
@@ -81,7 +83,10 @@ def test_the_order_of_the_steps_does_not_matter():
         for rank in Rank
     ]
     for reported in (findings, findings[::-1]):
-        assert [leading(reported), *outranked(reported, leading(reported))] == findings
+        assert [
+            top_ranked(reported),
+            *outranked_findings(reported, top_ranked(reported)),
+        ] == findings
 
 
 FAILED = Rank.VERSION_FAILED, State.DEGRADED
@@ -92,16 +97,16 @@ BLOCKED = Rank.ROLLOUT_HELD, State.HELD
 @pytest.mark.parametrize(
     ("findings", "outlook"),
     [
-        ([(Rank.REMARK, State.SYNCED)], Outlook.AT_REST),
-        ([PROGRESS], Outlook.ADVANCING),
-        ([PROGRESS, FAILED], Outlook.STUCK),
-        ([PROGRESS, BLOCKED], Outlook.STUCK),
-        ([PROGRESS, (Rank.CHANGE_HELD, State.HELD)], Outlook.STUCK),
-        ([PROGRESS, (Rank.KEEPS_CRASHING, State.DEGRADED)], Outlook.ADVANCING),
-        ([FAILED, (Rank.UPDATE_SENT, State.ROLLING)], Outlook.ADVANCING),
-        ([FAILED, (Rank.CHANGE_HELD, State.ROLLING)], Outlook.ADVANCING),
-        ([FAILED, (Rank.CHANGE_HELD_WHILE_DOWN, State.ROLLING)], Outlook.STUCK),
-        ([BLOCKED, (Rank.CHANGE_HELD_WHILE_DOWN, State.ROLLING)], Outlook.ADVANCING),
+        ([(Rank.REMARK, State.SYNCED)], RolloutOutlook.AT_REST),
+        ([PROGRESS], RolloutOutlook.ADVANCING),
+        ([PROGRESS, FAILED], RolloutOutlook.STUCK),
+        ([PROGRESS, BLOCKED], RolloutOutlook.STUCK),
+        ([PROGRESS, (Rank.CHANGE_HELD, State.HELD)], RolloutOutlook.STUCK),
+        ([PROGRESS, (Rank.KEEPS_CRASHING, State.DEGRADED)], RolloutOutlook.ADVANCING),
+        ([FAILED, (Rank.UPDATE_SENT, State.ROLLING)], RolloutOutlook.ADVANCING),
+        ([FAILED, (Rank.CHANGE_HELD, State.ROLLING)], RolloutOutlook.ADVANCING),
+        ([FAILED, (Rank.CHANGE_HELD_WHILE_DOWN, State.ROLLING)], RolloutOutlook.STUCK),
+        ([BLOCKED, (Rank.CHANGE_HELD_WHILE_DOWN, State.ROLLING)], RolloutOutlook.ADVANCING),
     ],
 )
 def test_the_outlook_follows_from_all_findings(findings, outlook):

@@ -7,23 +7,23 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.inferred import infer_vault
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.inputs.inferred import infer_vault_view
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Condition
-from bridge.model.cycle.leadership import Holder, read_seen, write_seen
+from bridge.model.cycle.leadership import LeaderLeaseHolder, read_vault_errors, write_vault_errors
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.verdicts import Refusal, Verdict
-from bridge.model.vault.view import EVERYTHING, Seen
+from bridge.model.stored.refusals import ContentVerdict, RefusedWrite
+from bridge.model.vault.view import ALL_SECRETS, VaultErrors
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import GOOD
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
     actions_of,
     desired_of,
     document,
@@ -56,7 +56,7 @@ def test_an_update_that_the_engine_refuses_is_known_after_its_first_time() -> No
     world = _rolling()
     (roll,) = actions_of(plan_of(ONE, world), RollService)
     refused = Outcome(roll, Result.FAILED, "conflicting target", reason=Reason.SWARM_REFUSED)
-    memory = remember(ONE, Memory(), world, [refused], NOW)
+    memory = next_memory(ONE, Memory(), world, [refused], NOW)
     plan = decide(ONE, world, memory, NOW + 0.5)
     assert set(plan.refusals) == {"db"}
     assert not plan.chains
@@ -73,7 +73,7 @@ def test_refusal_stays_during_a_retry_and_keeps_its_time() -> None:
     world = _rolling()
     (roll,) = actions_of(plan_of(ONE, world), RollService)
     refused = Outcome(roll, Result.FAILED, "no", reason=Reason.SWARM_REFUSED)
-    memory = remember(ONE, Memory(), world, [refused], NOW)
+    memory = next_memory(ONE, Memory(), world, [refused], NOW)
     first = decide(ONE, world, memory, NOW + 0.5)
     with_refusals = _with_refusals(world, first)
     again = decide(ONE, with_refusals, memory, NOW + 100)  # its time has come
@@ -82,7 +82,7 @@ def test_refusal_stays_during_a_retry_and_keeps_its_time() -> None:
     assert (
         plan_of(ONE, with_refusals).refusals == first.refusals
     )  # a leader that knows of no failure yet
-    memory = remember(ONE, memory, with_refusals, [Outcome(roll, Result.DONE)], NOW + 100)
+    memory = next_memory(ONE, memory, with_refusals, [Outcome(roll, Result.DONE)], NOW + 100)
     rolled = world_of(document(2), [secret_of(1), secret_of(2)], [service_of("api", "db_v2")])
     with_refusals = replace(rolled, swarm=replace(rolled.swarm, refusals=first.refusals))
     assert decide(ONE, with_refusals, memory, NOW + 101).refusals == {}
@@ -96,7 +96,7 @@ def test_transient_error_is_not_published() -> None:
         Outcome(roll, Result.UNKNOWN, "no answer"),
         Outcome(roll, Result.FAILED, "away", reason=Reason.VAULT_UNREACHABLE),
     ):
-        memory = remember(ONE, Memory(), world, [outcome], NOW)
+        memory = next_memory(ONE, Memory(), world, [outcome], NOW)
         assert decide(ONE, world, memory, NOW + 0.5).refusals == {}
 
 
@@ -106,21 +106,21 @@ def test_the_services_of_one_secret_that_are_refused_are_all_named() -> None:
     world = world_of(document(2), [secret_of(1), secret_of(2)], services)
     rolls = actions_of(plan_of(two, world), RollService)
     refused = [Outcome(r, Result.FAILED, "no", reason=Reason.SWARM_REFUSED) for r in rolls]
-    plan = decide(two, world, remember(two, Memory(), world, refused, NOW), NOW + 0.5)
+    plan = decide(two, world, next_memory(two, Memory(), world, refused, NOW), NOW + 0.5)
     assert plan.refusals["db"].services == ("api", "web")
 
 
 def test_damaged_label_is_no_refusal() -> None:
     for text in ("", "[]", '{"reason": "NoSuchReason", "message": "", "at": ""}', '"x"'):
-        assert Refusal.read(text) is None
+        assert RefusedWrite.read(text) is None
 
 
 # --- Vault as the leader sees it -----------------------------------------------------------------
 
 
-def _inferred(world: World, seen: Seen | None = None) -> Plan:
+def _inferred(world: World, seen: VaultErrors | None = None) -> Plan:
     """Decide as a command does that does not ask Vault."""
-    vault = infer_vault(ONE, world.swarm, NOW, seen)
+    vault = infer_vault_view(ONE, world.swarm, NOW, seen)
     return decide(ONE, World(vault, world.swarm), Memory(), NOW)
 
 
@@ -142,10 +142,10 @@ def test_leaders_vault_errors_are_known_without_reading_vault(
     settled = [service_of("api", "db_v2")]
     world = world_of(seen, [secret_of(1), secret_of(2)], settled)
     # A second read, for the errors that need confirmation.
-    memory = remember(ONE, Memory(), world, (), NOW)
+    memory = next_memory(ONE, Memory(), world, (), NOW)
     later = replace(world, vault=replace(world.vault, as_of=NOW + 1))
     leader = decide(ONE, later, memory, NOW + 1)
-    published = read_seen(write_seen(leader.seen))
+    published = read_vault_errors(write_vault_errors(leader.seen))
     condition = _only_condition(_inferred(world, published))
     expected = _only_condition(leader)
     assert (condition.state, condition.reason) == (expected.state, expected.reason)
@@ -163,8 +163,8 @@ def test_vault_outage_is_one_entry_that_stays_equal_between_reads() -> None:
         decide(desired, replace(world, vault=replace(world.vault, again=at)), Memory(), NOW)
         for at in (NOW + 5, NOW + 9)
     ]
-    assert set(planned[0].seen) == {EVERYTHING}
-    assert write_seen(planned[0].seen) == write_seen(planned[1].seen)
+    assert set(planned[0].seen) == {ALL_SECRETS}
+    assert write_vault_errors(planned[0].seen) == write_vault_errors(planned[1].seen)
 
 
 def test_synced_secret_is_synced_without_reading_vault() -> None:
@@ -177,7 +177,7 @@ def test_synced_secret_is_synced_without_reading_vault() -> None:
 
 def test_refused_content_is_known_without_reading_vault() -> None:
     shape = ONE.secrets[0].content.shape
-    verdict = Verdict(identity(2), shape, Reason.FIELD_MISSING, "there is no field password")
+    verdict = ContentVerdict(identity(2), shape, Reason.FIELD_MISSING, "there is no field password")
     world = world_of(document(2), [secret_of(1)], [service_of("api", "db_v1")])
     world = replace(world, swarm=replace(world.swarm, verdicts={"db": verdict}))
     for seen in ({}, plan_of(ONE, world).seen):
@@ -190,17 +190,19 @@ def test_content_that_one_secret_lacks_holds_up_no_other_of_its_path(
     names: tuple[str, ...],
 ) -> None:
     desired = desired_of(secrets=[wanted(name, "api") for name in names])
-    verdict = Verdict(identity(2), ONE.secrets[0].content.shape, Reason.FIELD_MISSING, "none")
+    verdict = ContentVerdict(
+        identity(2), ONE.secrets[0].content.shape, Reason.FIELD_MISSING, "none"
+    )
     mirrored = [
         secret_of(1),
         secret_of(1, name="other"),
-        secret_of(2, name="other", labels={GOOD: BORN}),
+        secret_of(2, name="other", labels={GOOD: PATH_CREATED}),
     ]
     services = [service_of("api", "db_v1", "other_v2")]
     world = world_of(document(2), mirrored, services, verdicts={"db": verdict})
     seen = plan_of(desired, world).seen
     assert set(seen) == {"db"}
-    vault = infer_vault(desired, world.swarm, NOW, read_seen(write_seen(seen)))
+    vault = infer_vault_view(desired, world.swarm, NOW, read_vault_errors(write_vault_errors(seen)))
     shown = plan_of(desired, World(vault, world.swarm)).conditions
     assert {c.name: (c.reason, c.vault_version) for c in shown} == {
         "db": (Reason.FIELD_MISSING, 2),
@@ -210,7 +212,7 @@ def test_content_that_one_secret_lacks_holds_up_no_other_of_its_path(
 
 def test_refused_first_version_is_known_without_reading_vault() -> None:
     world = world_of(document(1), [], [service_of("api")])
-    refusal = Refusal(Reason.SWARM_REFUSED, "no", "2026-11-25T00:00:00Z")
+    refusal = RefusedWrite(Reason.SWARM_REFUSED, "no", "2026-11-25T00:00:00Z")
     world = replace(world, swarm=replace(world.swarm, refusals={"db": refusal}))
     assert _only_condition(_inferred(world, {})).reason == Reason.SWARM_REFUSED
     world = replace(world, swarm=replace(world.swarm, refusals={}))
@@ -222,16 +224,16 @@ def test_very_many_errors_become_one_entry() -> None:
     paths = {KvPath("", "secret", f"p{n}"): missing for n in range(201)}
     desired = desired_of(secrets=[wanted(path.path, path=path) for path in paths])
     seen = plan_of(desired, world_of(paths)).seen
-    assert set(seen) == {EVERYTHING}
+    assert set(seen) == {ALL_SECRETS}
 
 
 def test_damaged_heartbeats_are_read_as_far_as_they_make_sense() -> None:
-    assert read_seen("") == {}
-    assert read_seen("[1]") == {}
-    assert read_seen('{"db": ["NoSuchReason", "", false]}') == {}
+    assert read_vault_errors("") == {}
+    assert read_vault_errors("[1]") == {}
+    assert read_vault_errors('{"db": ["NoSuchReason", "", false]}') == {}
     later = '{"db": ["NoSuchReason", "", false, 1], "key": ["PathMissing", "", false, 1]}'
-    assert set(read_seen(later)) == {"key"}
-    assert Holder.read({}) is None
+    assert set(read_vault_errors(later)) == {"key"}
+    assert LeaderLeaseHolder.read({}) is None
 
 
 def test_repeated_transient_error_is_published() -> None:
@@ -241,6 +243,6 @@ def test_repeated_transient_error_is_published() -> None:
     away = Outcome(roll, Result.UNKNOWN, "connection refused")
     memory, refused_names = Memory(), []
     for tries in range(5):
-        memory = remember(ONE, memory, world, [away], NOW + tries)
+        memory = next_memory(ONE, memory, world, [away], NOW + tries)
         refused_names.append(set(decide(ONE, world, memory, NOW + tries).refusals))
     assert refused_names == [set(), set(), set(), {"db"}, {"db"}]

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.text.times import moment
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
     desired_of,
@@ -34,8 +34,12 @@ def test_a_service_changed_last_when_its_roll_failed() -> None:
     """Only the mark is left of a rollout that Swarm rolled back."""
     began, failed = "2026-11-05T00:00:00Z", "2026-11-09T00:00:00Z"
     rolled = {f"{ROLL}id-api": json.dumps({"at": began, "done": began})}
-    quarantine = {aside_label("id-api"): Quarantine(By.FAILURE, failed, "task: exit 3").write()}
+    quarantine = {
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.FAILURE, failed, "task: exit 3"
+        ).write()
+    }
     secrets = [secret_of(1, labels=rolled), secret_of(2, labels=quarantine)]
     world = world_of(document(2), secrets, [service_of("api", "db_v1")])
     (condition,) = plan_of(desired_of("api"), world).conditions
-    assert condition.services[0].changed == moment(failed)
+    assert condition.services[0].changed == parse_seconds(failed)

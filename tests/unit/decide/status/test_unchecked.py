@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.unchecked import as_leader_reports
+from bridge.decide.status.unchecked import with_leaders_precheck_state
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.cycle.leadership import HOLDER, Holder
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.text.times import timestamp
 from tests.support.builders import (
     NOW,
@@ -22,26 +22,26 @@ from tests.support.builders import (
 )
 
 PRECHECK = Precheck(engine=Engine.MYSQL, host="db", port=3306)
-LEADER = Holder(id="i", host="h", process="", configuration="", at=timestamp(NOW))
+LEADER = LeaderLeaseHolder(id="i", host="h", process="", configuration="", at=timestamp(NOW))
 
 
 def _cause(
-    holder: Holder | None, precheck: Precheck | None = PRECHECK, *, used: bool = True
-) -> Unchecked | None:
+    holder: LeaderLeaseHolder | None, precheck: Precheck | None = PRECHECK, *, used: bool = True
+) -> UncheckedCause | None:
     desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)])
     world = leased_world([generation_secret(1)], [service_of("api", "db_v1")] if used else [])
-    stored = Holder.read({HOLDER: holder.write()}) if holder else None
-    plan = as_leader_reports(plan_of(desired, world), stored, desired, world.swarm, NOW)
+    stored = LeaderLeaseHolder.read({HOLDER_LABEL: holder.write()}) if holder else None
+    plan = with_leaders_precheck_state(plan_of(desired, world), stored, desired, world.swarm, NOW)
     return plan.conditions[0].unchecked
 
 
-@pytest.mark.parametrize("cause", [None, *Unchecked])
-def test_the_leader_gives_the_cause(cause: Unchecked | None) -> None:
+@pytest.mark.parametrize("cause", [None, *UncheckedCause])
+def test_the_leader_gives_the_cause(cause: UncheckedCause | None) -> None:
     assert _cause(replace(LEADER, unchecked={"db": cause} if cause else {})) == cause
 
 
 @pytest.mark.parametrize("holder", [None, replace(LEADER, at=timestamp(NOW - 60))])
-def test_nothing_is_checked_without_a_leader(holder: Holder | None) -> None:
-    assert _cause(holder) == Unchecked.NO_BRIDGE
+def test_nothing_is_checked_without_a_leader(holder: LeaderLeaseHolder | None) -> None:
+    assert _cause(holder) == UncheckedCause.NO_BRIDGE
     assert _cause(holder, None) is None
     assert _cause(holder, used=False) is None

@@ -11,7 +11,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.requests import Adopted, Do, OperatorRequest
+from bridge.model.stored.requests import AdoptionMatch, OperatorRequest, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.versions.labels import UNUSED
@@ -20,26 +20,33 @@ from tests.support.builders import (
     created,
     desired_of,
     document,
-    foreign,
     leased,
     leased_world,
     plan_of,
     service_of,
+    unmanaged_secret,
     world_of,
 )
 
 LATE = "2026-12-01T00:00:00Z"
-ADOPTS = (Adopted("id-db_v3", 1, created(1)), Adopted("id-db_v2"), Adopted("id-db_v1"))
+ADOPTS = (
+    AdoptionMatch("id-db_v3", 1, created(1)),
+    AdoptionMatch("id-db_v2"),
+    AdoptionMatch("id-db_v1"),
+)
 
 
 def by_hand(*numbers: int) -> list[DockerSecret]:
     """Return hand-made Docker secrets, created a day apart."""
-    return [replace(foreign(f"db_v{number}"), created=1.7e9 + number * 86400) for number in numbers]
+    return [
+        replace(unmanaged_secret(f"db_v{number}"), created=1.7e9 + number * 86400)
+        for number in numbers
+    ]
 
 
-def adopt_request(adopts: tuple[Adopted, ...] = ADOPTS) -> dict[str, Any]:
+def adopt_request(adopts: tuple[AdoptionMatch, ...] = ADOPTS) -> dict[str, Any]:
     """Return the state config's part of a world with a pending ``adopt``."""
-    request = OperatorRequest(do=Do.ADOPT, at=LATE, adopts=adopts)
+    request = OperatorRequest(do=RequestCommand.ADOPT, at=LATE, adopts=adopts)
     assert OperatorRequest.read(request.write()) == request
     return {"wishes": {"db": request}}
 
@@ -73,15 +80,15 @@ def test_nothing_rolls_though_services_are_on_different_ones() -> None:
     assert not changes(plan)
     assert isinstance(plan.chains[0][-1], NoteState)
     after = carried_out(world, plan)
-    versions = after.swarm.mirrors_of("default", "db")
+    versions = after.swarm.versions_of("default", "db")
     assert [(v.docker_name, v.identity.version) for v in versions] == [
         ("db_v3", 1),
         ("db_v2", 0),
         ("db_v1", 0),
     ]
     assert not changes(plan_of(desired, after))
-    assert [bool(v.aside_for("id-old")) for v in versions] == [True, True, False]
-    assert not any(v.aside_for("id-new") for v in versions)
+    assert [bool(v.quarantine_for("id-old")) for v in versions] == [True, True, False]
+    assert not any(v.quarantine_for("id-new") for v in versions)
 
 
 def test_a_crash_in_the_middle_loses_nothing() -> None:
@@ -102,7 +109,7 @@ def test_hand_made_version_that_vault_lacks_is_never_removed() -> None:
     after = carried_out(world, plan_of(desired, world))
     newer = replace(after, vault=world_of(document(5)).vault)
     assert not actions_of(plan_of(desired, newer), RemoveSecret)
-    forget = {"db": OperatorRequest(do=Do.FORGET, at=LATE)}
+    forget = {"db": OperatorRequest(do=RequestCommand.FORGET, at=LATE)}
     gone = replace(after, swarm=replace(after.swarm, wishes=forget, services=(), tasks=()))
     plan = plan_of(replace(desired, secrets=()), gone)
     assert [action.docker_name for action in actions_of(plan, RemoveSecret)] == ["db_v3"]
@@ -117,7 +124,7 @@ def test_impossible_adoption_is_refused_with_the_reason() -> None:
         document(1), by_hand(1, 2, 3), [service_of("api", "db_v3", "db_v1")], **adopt_request()
     )
     other = world_of(
-        document(1, born=LATE), by_hand(3), **adopt_request((Adopted("id-db_v3", 1, LATE),))
+        document(1, born=LATE), by_hand(3), **adopt_request((AdoptionMatch("id-db_v3", 1, LATE),))
     )
     never = leased_world([], [service_of("api", "db_v3")], **adopt_request())
     for desired, world, expected in (
@@ -145,16 +152,20 @@ def test_adopted_secret_is_read_as_a_good_version() -> None:
     (secret, *_) = carried_out(world, plan_of(desired, world)).swarm.secrets
     version = SecretVersion.read(secret)
     assert version
-    assert (version.adopted, version.identity.by_hand, bool(version.good)) == (LATE, True, True)
-    assert version.ours_since > version.created
+    assert (version.adopted, version.identity.is_hand_made, bool(version.good)) == (
+        LATE,
+        True,
+        True,
+    )
+    assert version.managed_since > version.created
 
 
 def test_copy_of_the_current_value_is_not_unused() -> None:
     """Two of them have the current value, and nobody refers to one; the third is really unused."""
     adopts = (
-        Adopted("id-db_v3", 1, created(1)),
-        Adopted("id-db_v2", same="id-db_v3"),
-        Adopted("id-db_v1"),
+        AdoptionMatch("id-db_v3", 1, created(1)),
+        AdoptionMatch("id-db_v2", same="id-db_v3"),
+        AdoptionMatch("id-db_v1"),
     )
     desired = desired_of("api")
     world = world_of(

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Adopted
+from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
 from bridge.report.next_step import next_step
 from bridge.sources.kv.source import KvPath
@@ -40,10 +40,10 @@ class MovedIn(Stack):
         self.pay = self.swarm.deploy("pay", 1, "rollback", secrets=self.naming("db_v2"))
         for _ in range(70):
             self.tick()
-        created = self.look_at_all().vault.at(KvPath("", "kv", "db")).versions[1].created
-        adopted = [Adopted(self.id_of(f"db_v{number}")) for number in (1, 2, 3)]
-        adopted += [Adopted(self.id_of(name)) for name in leftovers]
-        adopted.append(Adopted(self.id_of("db_v4"), 1, created))
+        created = self.look_at_all().vault.result_for(KvPath("", "kv", "db")).versions[1].created
+        adopted = [AdoptionMatch(self.id_of(f"db_v{number}")) for number in (1, 2, 3)]
+        adopted += [AdoptionMatch(self.id_of(name)) for name in leftovers]
+        adopted.append(AdoptionMatch(self.id_of("db_v4"), 1, created))
         Operator(self.swarm, self.desired, clock=self.clock).adopt({"db": adopted}, "")
         self.cycles_come_to_rest()
         assert self.values_of_pay() == {"p2"}

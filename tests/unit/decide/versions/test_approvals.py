@@ -4,14 +4,20 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.approvals import approval_for, with_earlier
+from bridge.decide.versions.approvals import approval_for, merge_with_earlier_approval
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import MintGeneration, NoteState, RollService
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import APPROVED, NEXT_GENERATION, Approval, Do, OperatorRequest
+from bridge.model.stored.requests import (
+    APPROVED,
+    NEXT_GENERATION,
+    Approval,
+    OperatorRequest,
+    RequestCommand,
+)
 from bridge.model.text.times import timestamp
-from bridge.operate.requests import Operator, WishRefused
+from bridge.operate.requests import Operator, RequestRefused
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -30,7 +36,7 @@ from tests.unit.decide.aliases.stack import Stack
 
 CLOSED = (Window.read("Mon 00:00-00:01", "UTC"),)
 TERMS = Approval(version=0, created="", at="t", outside_windows=True)
-ROTATE = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=1)}
+ROTATE = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1)}
 
 
 @pytest.fixture
@@ -67,18 +73,18 @@ def test_another_approval_passes_no_window_and_takes_none_back(stack):
 
 
 def test_it_needs_a_name_and_windows(stack):
-    with pytest.raises(WishRefused, match="one secret"):
+    with pytest.raises(RequestRefused, match="one secret"):
         approve(stack, "", outside_windows=True)
-    with pytest.raises(WishRefused, match="--outside-windows"):
+    with pytest.raises(RequestRefused, match="--outside-windows"):
         approve(stack)
-    with pytest.raises(WishRefused, match=r"rollout\.windows"):
+    with pytest.raises(RequestRefused, match=r"rollout\.windows"):
         approve(Stack(), outside_windows=True)
 
 
 def test_an_approval_of_another_version_passes_nothing_on():
     plain = Approval(version=2, created=created(2), at="t")
     for earlier in (replace(TERMS, version=1), replace(TERMS, version=2, created=created(1))):
-        assert with_earlier(plain, earlier) == plain
+        assert merge_with_earlier_approval(plain, earlier) == plain
 
 
 def test_an_approval_stays_until_its_version_is_mirrored():
@@ -95,7 +101,7 @@ def test_a_requested_generation_is_issued_and_rolled_outside_windows():
     held = leased_world([first], api, wishes=ROTATE)
     assert not actions_of(plan_of(desired, held), MintGeneration)
 
-    approval = approval_for(TERMS, held.swarm.mirrors, held.swarm)
+    approval = approval_for(TERMS, held.swarm.versions, held.swarm)
     assert (approval.version, approval.created) == (2, NEXT_GENERATION)
     approvals = {"db": Approval.read(approval.write())}
     plan = plan_of(desired, leased_world([first], api, wishes=ROTATE, approvals=approvals))
@@ -114,7 +120,9 @@ def test_a_later_rollback_ends_the_approval_of_the_next_generation(rolled_back_a
     world = leased_world(
         [generation_secret(1), generation_secret(2)],
         [service_of("api", "db_v2")],
-        wishes={"db": OperatorRequest(do=Do.ROLLBACK, at=timestamp(rolled_back_at), to=1)},
+        wishes={
+            "db": OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(rolled_back_at), to=1)
+        },
         approvals={"db": approval},
     )
     notes = actions_of(plan_of(desired, world), NoteState)
@@ -123,17 +131,17 @@ def test_a_later_rollback_ends_the_approval_of_the_next_generation(rolled_back_a
 
 def test_no_generation_is_approved_that_nobody_has_requested():
     swarm = leased_world([generation_secret(1)], [service_of("api", "db_v1")]).swarm
-    assert approval_for(TERMS, swarm.mirrors, swarm) is None
+    assert approval_for(TERMS, swarm.versions, swarm) is None
 
 
 def test_no_version_is_approved_during_a_rollback():
-    rollback = {"db": OperatorRequest(do=Do.ROLLBACK, at="t", to=1)}
+    rollback = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
     swarm = world_of(document(2), [secret_of(1), secret_of(2)], wishes=rollback).swarm
-    assert approval_for(TERMS, swarm.mirrors_of("default", "db"), swarm) is None
+    assert approval_for(TERMS, swarm.versions_of("default", "db"), swarm) is None
 
 
 def test_a_rollout_that_has_begun_needs_an_approval_only_for_windows_or_waves():
     begun = secret_of(2, labels={"vault-bridge.roll.id-a": '{"at": "t", "done": "t"}'})
     swarm = world_of(document(2), [begun], [service_of("a", "db_v2")]).swarm
-    assert approval_for(TERMS, swarm.mirrors, swarm).version == 2
-    assert approval_for(replace(TERMS, outside_windows=False), swarm.mirrors, swarm) is None
+    assert approval_for(TERMS, swarm.versions, swarm).version == 2
+    assert approval_for(replace(TERMS, outside_windows=False), swarm.versions, swarm) is None

@@ -11,8 +11,8 @@ from bridge.model.configuration.desired import Content, Format, TrailingNewline
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
-from bridge.model.text.times import moment
-from bridge.model.versions.labels import ADOPTED, CONTENT, SAME
+from bridge.model.text.times import parse_seconds
+from bridge.model.versions.labels import ADOPTED, CONTENT, SAME_BYTES
 from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,
@@ -53,7 +53,7 @@ class AgingShop(Shop):
         self.cycles_come_to_rest()
 
     def written(self, version):
-        return moment(self.vault.documents["db"]["versions"][str(version)]["created_time"])
+        return parse_seconds(self.vault.documents["db"]["versions"][str(version)]["created_time"])
 
     @property
     def condition(self):
@@ -62,13 +62,13 @@ class AgingShop(Shop):
 
     @property
     def versions(self):
-        return self.look().mirrors_of("default", "db")
+        return self.look().versions_of("default", "db")
 
     def assert_age(self, *, as_old_as, unchanged):
         condition, newest = self.condition, self.versions[0]
         assert condition.running_version == self.vault.current("db")
         assert condition.created == self.written(as_old_as)
-        assert moment(newest.content_dates.created) == self.written(as_old_as)
+        assert parse_seconds(newest.content_dates.created) == self.written(as_old_as)
         assert newest.content_dates.unchanged == unchanged
         if self.desired.secrets[0].max_age:
             assert condition.overdue_at == self.written(as_old_as) + MAX_AGE
@@ -212,13 +212,13 @@ def _stored_dates(plan):
 
 
 def _same_as(version):
-    return {**GOOD, SAME: f"id-db_v{version}"}
+    return {**GOOD, SAME_BYTES: f"id-db_v{version}"}
 
 
 def test_versions_with_only_the_label_same_are_dated_before_any_is_pruned():
     secrets = [secret_of(1, labels=GOOD), *(secret_of(n, labels=_same_as(n - 1)) for n in (2, 3))]
     plan = _plan(*secrets, running=3)
-    assert plan.conditions[0].overdue_at == moment(created(1)) + MAX_AGE
+    assert plan.conditions[0].overdue_at == parse_seconds(created(1)) + MAX_AGE
     dates = ContentDates({"": created(1)}, unchanged=True)
     assert _stored_dates(plan) == {"db_v2": dates, "db_v3": dates}
     reasons = [chain[0].reason for chain in plan.chains]
@@ -228,7 +228,7 @@ def test_versions_with_only_the_label_same_are_dated_before_any_is_pruned():
 
 def test_content_equal_to_a_pruned_version_is_as_old_as_the_version_before():
     plan = _plan(secret_of(4, labels=_same_as(3)), secret_of(5, labels=_same_as(4)), running=5)
-    assert plan.conditions[0].created == moment(created(3))
+    assert plan.conditions[0].created == parse_seconds(created(3))
     dates = ContentDates({"": created(3)}, unchanged=True)
     assert _stored_dates(plan) == {"db_v4": dates, "db_v5": dates}
 
@@ -238,7 +238,7 @@ def test_an_adopted_secret_is_as_old_as_the_hand_made_one():
     plan = _plan(adopted, running=1)
     assert plan.conditions[0].created == NOW - 400 * DAY
     assert plan.conditions[0].overdue
-    assert moment(_stored_dates(plan)["db_v1"].created) == NOW - 400 * DAY
+    assert parse_seconds(_stored_dates(plan)["db_v1"].created) == NOW - 400 * DAY
 
 
 def test_the_oldest_content_in_use_counts_and_not_the_lowest_number():
@@ -247,12 +247,12 @@ def test_the_oldest_content_in_use_counts_and_not_the_lowest_number():
     services = [service_of("api", "db_v3"), service_of("web", "db_v2")]
     desired = desired_of(secrets=[replace(wanted("db", "api", "web"), max_age=MAX_AGE)])
     condition = plan_of(desired, world_of(document(3), secrets, services)).conditions[0]
-    assert condition.created == moment(created(1))
-    assert condition.overdue_at == moment(created(1)) + MAX_AGE
+    assert condition.created == parse_seconds(created(1))
+    assert condition.overdue_at == parse_seconds(created(1)) + MAX_AGE
 
 
 def test_a_pending_patch_is_not_promised_to_clear_overdue():
-    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={SAME: "id-db_v1"})]
+    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={SAME_BYTES: "id-db_v1"})]
     desired = desired_of(secrets=[replace(wanted("db", "api"), max_age=DAY)])
     plan = plan_of(desired, world_of(document(2), secrets, [service_of("api", "db_v1")]))
     (notice,) = (notice for notice in plan.notices if notice.reason == Reason.OVERDUE)
@@ -266,4 +266,4 @@ def test_a_pending_patch_is_not_promised_to_clear_overdue():
 def test_a_damaged_label_counts_as_absent(label):
     assert ContentDates.read(label) is None
     plan = _plan(secret_of(1, labels={**GOOD, CONTENT: label}), running=1)
-    assert plan.conditions[0].created == moment(created(1))
+    assert plan.conditions[0].created == parse_seconds(created(1))

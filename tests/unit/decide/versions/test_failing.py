@@ -10,7 +10,7 @@ import pytest
 from bridge.model.cycle.actions import Annotate, MintGeneration
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import START_FAILED, Service, Task, UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD
@@ -20,6 +20,7 @@ from tests.support.builders import (
     desired_of,
     document,
     generation_secret,
+    lease_steps,
     leased,
     leased_world,
     plan_of,
@@ -27,7 +28,6 @@ from tests.support.builders import (
     service_of,
     shown,
     task_of,
-    tended,
     world_of,
 )
 from tests.unit.decide.rollout.rollout_scenes import rolls
@@ -67,7 +67,7 @@ def is_good(plan: Plan) -> bool:
 def test_former_version_stays_valid_while_a_service_fails(tasks: list[Task]) -> None:
     plan = plan_for(*tasks)
     assert not is_good(plan)
-    assert not tended(plan)
+    assert not lease_steps(plan)
     (secret,) = plan.conditions
     assert (secret.state, secret.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
     assert "`vault-bridge rollback db`" in shown(plan)
@@ -109,7 +109,7 @@ def test_an_update_repairs_nothing_before_it_has_finished(update: UpdateState) -
 def test_a_service_that_fails_keeps_no_newer_version_away() -> None:
     """Neither a version from Vault nor a requested credential: either may be the cure."""
     crashes = [ended(60), ended(20)]
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
+    request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - 1), to=2)
     (made,) = actions_of(plan_for(*crashes, wishes={"db": request}), MintGeneration)
     assert made.version == 3
     secrets = [secret_of(1), secret_of(2, labels=DONE), secret_of(3)]
@@ -123,7 +123,7 @@ def test_a_credential_is_replaced_that_a_service_was_deployed_with_and_fails_on(
 ) -> None:
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     tasks = [ended(60), ended(20), now()] if fails else [now()]
-    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
+    request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - 1), to=2)
     world = leased_world(secrets, [API], tasks=tasks, wishes={"db": request})
     plan = plan_of(desired_of(secrets=[leased("api")]), world)
     assert bool(actions_of(plan, MintGeneration)) == fails

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.commands import former_of
+from bridge.decide.versions.commands import default_rollback_target
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import Annotate, RemoveSecret
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ALLOWED, DELETION, FAILED, GOOD, UNUSED
@@ -29,8 +29,14 @@ from tests.support.builders import (
 AT = "2026-11-01T00:00:00Z"
 
 
-def _version(version: int, service: str | None = None, by: By = By.FAILURE) -> SecretVersion:
-    labels = {} if service is None else {aside_label(service): Quarantine(by, AT, "why").write()}
+def _version(
+    version: int, service: str | None = None, by: QuarantineCause = QuarantineCause.FAILURE
+) -> SecretVersion:
+    labels = (
+        {}
+        if service is None
+        else {quarantine_label_name(service): Quarantine(by, AT, "why").write()}
+    )
     result = SecretVersion.read(secret_of(version, labels=labels))
     assert result
     return result
@@ -52,9 +58,9 @@ NEWEST = _version(5)
     [
         ([_version(4), _version(3)], 4),
         ([_version(4, "api"), _version(3)], 3),
-        ([_version(4, "api", By.SUSPECT), _version(3)], 3),
-        ([_version(4, "api", By.OPERATOR), _version(3)], 3),
-        ([_version(4, "api", By.OPERATOR), _version(3, "api")], 4),
+        ([_version(4, "api", QuarantineCause.SUSPECT), _version(3)], 3),
+        ([_version(4, "api", QuarantineCause.OPERATOR), _version(3)], 3),
+        ([_version(4, "api", QuarantineCause.OPERATOR), _version(3, "api")], 4),
         ([_version(4, ""), _version(3)], 3),
         ([_version(4, "api"), _version(3, "")], None),
         ([_retried(4), _version(3)], 3),
@@ -65,7 +71,7 @@ NEWEST = _version(5)
 def test_former_version_is_never_one_that_a_service_failed_on(
     earlier: list[SecretVersion], expected: int | None
 ) -> None:
-    result = former_of([NEWEST, *earlier])
+    result = default_rollback_target([NEWEST, *earlier])
     assert (result.identity.version if result else None) == expected
 
 
@@ -89,7 +95,7 @@ def test_the_command_and_its_advice_agree_on_a_usable_target(second, first, expe
     api = service_of("api", "db_v3")
     crashed = task_of(api, "db_v3", state="failed", desired_state="shutdown", error="exit 1")
     world = world_of(Unreadable(Reason.VAULT_UNREACHABLE, "away"), secrets, [api], [crashed])
-    target = former_of(world.swarm.mirrors_of("default", "db"))
+    target = default_rollback_target(world.swarm.versions_of("default", "db"))
     assert (target.identity.version if target else None) == expected
     (condition,) = plan_of(desired_of("api"), world).conditions
     advice = next_step(condition, cause=Reason.SERVICE_UNHEALTHY)
@@ -105,10 +111,12 @@ def _vault_with_a_deleted_second_version():
 @pytest.mark.parametrize(("known", "is_refused"), [("", True), ("deleted", False)])
 def test_a_rollback_to_a_deleted_version_needs_an_operator_who_knew_it(known, is_refused):
     secrets = [secret_of(number, labels={GOOD: AT}) for number in (1, 2, 3)]
-    request = OperatorRequest(do=Do.ROLLBACK, at=AT, to=2, secret="db_v2", deletion=known)
+    request = OperatorRequest(
+        do=RequestCommand.ROLLBACK, at=AT, to=2, secret="db_v2", deletion=known
+    )
     vault, services = _vault_with_a_deleted_second_version(), [service_of("api", "db_v3")]
     plan = plan_of(desired_of("api"), world_of(vault, secrets, services, wishes={"db": request}))
-    sets_aside = any(aside_label() in note.put for note in actions_of(plan, Annotate))
+    sets_aside = any(quarantine_label_name() in note.put for note in actions_of(plan, Annotate))
     assert sets_aside != is_refused
 
 
@@ -123,7 +131,9 @@ def test_a_deleted_version_does_not_push_the_rollback_target_out():
 
 
 def test_no_rollback_is_advised_to_the_version_that_services_have():
-    failed = {aside_label("id-api"): Quarantine(By.SERVICE, AT, "why").write()}
+    failed = {
+        quarantine_label_name("id-api"): Quarantine(QuarantineCause.SERVICE, AT, "why").write()
+    }
     secrets = [secret_of(n, labels={GOOD: AT}) for n in (1, 2)] + [secret_of(3, labels=failed)]
     world = world_of(document(3), secrets, [service_of("api", "db_v2")])
     (condition,) = plan_of(desired_of("api"), world).conditions

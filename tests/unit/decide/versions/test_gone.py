@@ -10,15 +10,15 @@ from bridge.decide.versions.marks import gone_marks
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, RollRecord
-from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.swarm.view import SwarmView, UnparsedObject
 from tests.support.builders import (
     desired_of,
     document,
-    foreign,
     plan_of,
     secret_of,
     service_of,
+    unmanaged_secret,
     world_of,
 )
 from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll
@@ -26,7 +26,7 @@ from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll
 DONE = RollRecord(
     before=(), index=5, at="2026-11-03T00:00:00Z", done="2026-11-03T00:01:00Z"
 ).write()
-QUARANTINE = Quarantine(By.SERVICE, "2026-11-03T00:00:00Z", "died").write()
+QUARANTINE = Quarantine(QuarantineCause.SERVICE, "2026-11-03T00:00:00Z", "died").write()
 """The service's own fault. A failure of the version stays: see ``test_withheld``."""
 
 
@@ -97,7 +97,7 @@ def test_service_whose_removal_is_uncertain_keeps_its_labels() -> None:
 def test_labels_stay_while_any_object_is_unreadable(kind: str) -> None:
     """The unreadable object may be the service that seems to be gone."""
     world = world_of(document(1), [secret_of(1, labels=open_roll("gone"))])
-    unread = Unread(kind=kind, id="", name="", service_id="", error="TypeError")
+    unread = UnparsedObject(kind=kind, id="", name="", service_id="", error="TypeError")
     view = replace(world.swarm, unread=(unread,))
     assert not dropped(plan_of(desired_of(), replace(world, swarm=view)))
 
@@ -108,7 +108,7 @@ def test_unconfigured_secret_is_cleaned_up_but_not_another_bridges() -> None:
     secrets = (
         secret_of(1, name="former", labels=labels),
         secret_of(1, instance="other", docker_name="theirs_v1", labels=labels),
-        replace(foreign("handmade"), labels=labels),
+        replace(unmanaged_secret("handmade"), labels=labels),
     )
     ((note,),) = gone_marks("default", SwarmView(as_of=0.0, secrets=secrets, services=(), tasks=()))
     assert isinstance(note, Annotate)

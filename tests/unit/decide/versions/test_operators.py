@@ -11,20 +11,20 @@ from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import Annotate, NoteState, RemoveSecret, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.requests import (
-    Do,
-    FieldsWish,
+    FileFieldsRequest,
     OperatorRequest,
     Pause,
+    RequestCommand,
     pause_label,
-    read_fields,
+    read_file_fields_requests,
+    read_operator_requests,
     read_pauses,
-    read_wishes,
 )
-from bridge.model.swarm.service import Kind, UpdateState
+from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.labels import ASKED
+from bridge.model.versions.labels import OPERATOR_REQUEST
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -38,8 +38,8 @@ from tests.support.builders import (
 )
 
 GOOD = {"vault-bridge.good": "t"}
-OPERATOR = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "because").write()}
-FAILED = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "died").write()}
+OPERATOR = {"vault-bridge.aside": Quarantine(QuarantineCause.OPERATOR, "t", "because").write()}
+FAILED = {"vault-bridge.aside.id-api": Quarantine(QuarantineCause.FAILURE, "t", "died").write()}
 
 
 def plan(
@@ -51,7 +51,7 @@ def plan(
     return plan_of(desired_of("api"), world)
 
 
-def pending(do: Do, **more: Any) -> dict[str, Any]:
+def pending(do: RequestCommand, **more: Any) -> dict[str, Any]:
     """Return the state config's part of a world with a pending request."""
     return {"wishes": {"db": OperatorRequest(do=do, at="t", **more)}}
 
@@ -72,66 +72,76 @@ def marked(planned: Plan) -> set[str]:
 
 def test_rollback_quarantines_all_newer_versions_and_completes_the_request() -> None:
     """The request is completed last in the chain, and the chain is idempotent."""
-    planned = plan({}, {}, {}, **pending(Do.ROLLBACK, to=1, why="it leaks"))
+    planned = plan({}, {}, {}, **pending(RequestCommand.ROLLBACK, to=1, why="it leaks"))
     assert marked(planned) == {"db_v2", "db_v3"}
     *_, last = planned.chains[0]
     assert isinstance(last, NoteState)
     assert list(last.drop) == ["vault-bridge.wish.db"]
     assert "it leaks" in planned.chains[0][0].why
-    again = plan({}, OPERATOR, OPERATOR, **pending(Do.ROLLBACK, to=1))
+    again = plan({}, OPERATOR, OPERATOR, **pending(RequestCommand.ROLLBACK, to=1))
     assert not marked(again)
     assert isinstance(again.chains[0][-1], NoteState)
     for on in ("db_v1", "db_v3"):  # a reason is added to a rollback that is already done
-        with_reason = plan({}, {}, OPERATOR, on=on, **pending(Do.ROLLBACK, to=2, why="it leaks"))
+        with_reason = plan(
+            {}, {}, OPERATOR, on=on, **pending(RequestCommand.ROLLBACK, to=2, why="it leaks")
+        )
         assert marked(with_reason) == {"db_v3"}
         assert "it leaks" in with_reason.chains[0][0].why
 
 
 @pytest.mark.parametrize(
     ("do", "labels", "on"),
-    [(Do.ROLLBACK, {}, "db_v2"), (Do.RESUME, OPERATOR, "db_v1"), (Do.RETRY, FAILED, "db_v1")],
+    [
+        (RequestCommand.ROLLBACK, {}, "db_v2"),
+        (RequestCommand.RESUME, OPERATOR, "db_v1"),
+        (RequestCommand.RETRY, FAILED, "db_v1"),
+    ],
 )
 def test_a_command_stays_noted_until_every_service_has_followed_it(
-    do: Do, labels: dict[str, str], on: str
+    do: RequestCommand, labels: dict[str, str], on: str
 ) -> None:
     """This tells its rollouts apart from those with any other cause."""
     done = {"vault-bridge.roll.id-api": '{"at": "t", "done": "t"}'}
     planned = plan({}, done | labels, on=on, **pending(do, to=1, by="alice@desk"))
     put = next(a.put for a in planned.chains[0] if isinstance(a, Annotate))
-    noted = OperatorRequest.read(put[ASKED])
+    noted = OperatorRequest.read(put[OPERATOR_REQUEST])
     assert noted
     assert (noted.do, noted.by) == (do, "alice@desk")
-    after = OPERATOR if do == Do.ROLLBACK else {}
-    requested = {ASKED: put[ASKED], **done, **after}
+    after = OPERATOR if do == RequestCommand.ROLLBACK else {}
+    requested = {OPERATOR_REQUEST: put[OPERATOR_REQUEST], **done, **after}
     (roll,) = (a for a in actions(plan({}, requested, on=on)) if isinstance(a, RollService))
-    assert roll.reason == (Reason.GOING_BACK if do == Do.ROLLBACK else Reason.WISHED)
-    there = "db_v1" if do == Do.ROLLBACK else "db_v2"
+    assert roll.reason == (Reason.GOING_BACK if do == RequestCommand.ROLLBACK else Reason.WISHED)
+    there = "db_v1" if do == RequestCommand.ROLLBACK else "db_v2"
     followed = actions(plan({}, requested, on=there))
-    assert {ASKED} in [note.drop for note in followed if isinstance(note, Annotate)]
+    assert {OPERATOR_REQUEST} in [note.drop for note in followed if isinstance(note, Annotate)]
     assert not [a for a in followed if isinstance(a, RollService)]
     (roll,) = (a for a in actions(plan({}, done | after, on=on)) if isinstance(a, RollService))
-    assert roll.reason == (Reason.GOING_BACK if do == Do.ROLLBACK else Reason.DRIFTED)
+    assert roll.reason == (Reason.GOING_BACK if do == RequestCommand.ROLLBACK else Reason.DRIFTED)
 
 
 def test_service_moved_away_after_following_a_command_counts_as_drift() -> None:
     """Else the evidence blames the operator for that, while others have yet to follow."""
-    requested = OperatorRequest(do=Do.RETRY, at="2026-11-05T00:00:00Z", by="alice@desk").write()
+    requested = OperatorRequest(
+        do=RequestCommand.RETRY, at="2026-11-05T00:00:00Z", by="alice@desk"
+    ).write()
     for day, reason in (("04", Reason.WISHED), ("06", Reason.DRIFTED)):
         done = f'{{"at": "t", "done": "2026-11-{day}T00:00:00Z"}}'
-        planned = plan({}, {ASKED: requested, "vault-bridge.roll.id-api": done}, on="db_v1")
+        planned = plan(
+            {}, {OPERATOR_REQUEST: requested, "vault-bridge.roll.id-api": done}, on="db_v1"
+        )
         (roll,) = (a for a in actions(planned) if isinstance(a, RollService))
         assert roll.reason == reason
 
 
 def test_rollback_to_a_quarantined_version_releases_it() -> None:
-    planned = plan(FAILED, {}, {}, **pending(Do.ROLLBACK, to=1))
+    planned = plan(FAILED, {}, {}, **pending(RequestCommand.ROLLBACK, to=1))
     notes = [a for a in actions(planned) if isinstance(a, Annotate) and a.docker_name == "db_v1"]
     assert any(note.drop == FAILED.keys() for note in notes)
     assert marked(planned) == {"db_v2", "db_v3"}
 
 
 def test_version_quarantined_in_this_cycle_is_not_rolled_out() -> None:
-    planned = plan({}, {}, {}, on="db_v1", **pending(Do.ROLLBACK, to=1))
+    planned = plan({}, {}, {}, on="db_v1", **pending(RequestCommand.ROLLBACK, to=1))
     assert not [a for a in actions(planned) if isinstance(a, RollService)]
     assert not planned.finished
 
@@ -151,10 +161,14 @@ def test_services_leave_a_rolled_back_version_and_stay_off_it() -> None:
 @pytest.mark.parametrize(
     ("state", "vault", "expected"),
     [
-        (pending(Do.ROLLBACK, to=7), document(3), "version 7 is not mirrored"),
-        (pending(Do.ROLLBACK, to=3), document(3, destroyed=True), "destroyed in Vault"),
-        (pending(Do.FORGET), document(3), "is in the configuration"),
-        (pending(Do.ROTATE), document(3), "db is not a leased credential: write a new version to"),
+        (pending(RequestCommand.ROLLBACK, to=7), document(3), "version 7 is not mirrored"),
+        (pending(RequestCommand.ROLLBACK, to=3), document(3, destroyed=True), "destroyed in Vault"),
+        (pending(RequestCommand.FORGET), document(3), "is in the configuration"),
+        (
+            pending(RequestCommand.ROTATE),
+            document(3),
+            "db is not a leased credential: write a new version to",
+        ),
     ],
 )
 def test_impossible_request_is_refused_and_the_reason_stored(
@@ -172,7 +186,7 @@ def test_impossible_request_is_refused_and_the_reason_stored(
 
 def test_retry_and_resume_drop_their_own_marks_only() -> None:
     labels: tuple[dict[str, str], ...] = ({}, FAILED, OPERATOR)
-    for do, name in ((Do.RETRY, "db_v2"), (Do.RESUME, "db_v3")):
+    for do, name in ((RequestCommand.RETRY, "db_v2"), (RequestCommand.RESUME, "db_v3")):
         planned = plan(*labels, on="db_v1", **pending(do))
         notes = [a for a in planned.chains[0] if isinstance(a, Annotate)]
         assert [note.docker_name for note in notes] == [name]
@@ -183,7 +197,7 @@ def test_retry_and_resume_each_end_a_rollback_from_a_version_that_failed() -> No
     """Trying the version again would otherwise take both commands."""
     for labels in (OPERATOR | FAILED, OPERATOR | {"vault-bridge.failed": "t"}):
         fresh = {"vault-bridge.good": ""} | labels
-        for do in (Do.RETRY, Do.RESUME):
+        for do in (RequestCommand.RETRY, RequestCommand.RESUME):
             planned = plan({}, fresh, on="db_v1", **pending(do))
             (note,) = (a for a in planned.chains[0] if isinstance(a, Annotate))
             assert note.drop == OPERATOR.keys() | (FAILED.keys() & labels.keys())
@@ -191,27 +205,29 @@ def test_retry_and_resume_each_end_a_rollback_from_a_version_that_failed() -> No
 
 def test_failure_stays_recorded_when_its_mark_is_dropped() -> None:
     """So that no rollback leads to it before it has proved good."""
-    everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "died").write()}
+    everywhere = {"vault-bridge.aside": Quarantine(QuarantineCause.FAILURE, "t", "died").write()}
     for labels, state in (
-        (FAILED, pending(Do.RETRY)),
-        (everywhere, pending(Do.ROLLBACK, to=1)),
-        (OPERATOR | FAILED, pending(Do.RESUME)),
+        (FAILED, pending(RequestCommand.RETRY)),
+        (everywhere, pending(RequestCommand.ROLLBACK, to=1)),
+        (OPERATOR | FAILED, pending(RequestCommand.RESUME)),
     ):
         planned = plan({}, labels, on="db_v1", **state)
         (note,) = (a for a in planned.chains[0] if isinstance(a, Annotate))
         assert note.put["vault-bridge.failed"] == "t"
-    planned = plan({}, OPERATOR, on="db_v1", **pending(Do.RESUME))
+    planned = plan({}, OPERATOR, on="db_v1", **pending(RequestCommand.RESUME))
     assert "vault-bridge.failed" not in planned.chains[0][0].put  # type: ignore[union-attr]
 
 
 def test_a_command_that_is_carried_out_gives_way_to_the_next() -> None:
-    rotate = OperatorRequest(do=Do.RESYNC, at="t")
-    planned = plan({}, FAILED, on="db_v1", **pending(Do.RETRY, then=(rotate,)))
+    rotate = OperatorRequest(do=RequestCommand.RESYNC, at="t")
+    planned = plan({}, FAILED, on="db_v1", **pending(RequestCommand.RETRY, then=(rotate,)))
     note, done = planned.chains[0]
     assert isinstance(note, Annotate)
-    assert OperatorRequest.read(note.put[ASKED]) == OperatorRequest(do=Do.RETRY, at="t")
+    assert OperatorRequest.read(note.put[OPERATOR_REQUEST]) == OperatorRequest(
+        do=RequestCommand.RETRY, at="t"
+    )
     assert isinstance(done, NoteState)
-    assert read_wishes(done.put) == {"db": rotate}
+    assert read_operator_requests(done.put) == {"db": rotate}
     assert done.drop.keys() == done.put.keys()  # it is replaced if it is still the same
 
 
@@ -247,7 +263,7 @@ def test_state_config_is_created_before_the_first_version() -> None:
 
 
 def test_forget_removes_unreferenced_versions_and_completes_when_none_is_left() -> None:
-    forget: dict[str, Any] = {"wishes": {"old": OperatorRequest(do=Do.FORGET, at="t")}}
+    forget: dict[str, Any] = {"wishes": {"old": OperatorRequest(do=RequestCommand.FORGET, at="t")}}
     secrets = [secret_of(n, name="old") for n in (1, 2)]
     service = service_of("api", "old_v2")
     desired = desired_of(secrets=[wanted("db")])
@@ -262,13 +278,13 @@ def test_forget_removes_unreferenced_versions_and_completes_when_none_is_left() 
 def test_damaged_labels_hold_rather_than_let_go() -> None:
     labels = {"vault-bridge.pause": "{", pause_label("db"): "x", "vault-bridge.wish.db": "{"}
     assert read_pauses(labels).keys() == {"", "db"}
-    assert read_wishes(labels) == {}
+    assert read_operator_requests(labels) == {}
 
 
 # --- file fields at once -------------------------------------------------------------------------
 
 ONLY_OWNER = FileFields(mode=0o400)
-AT_ONCE = {"fields": {"db": FieldsWish("t")}}
+AT_ONCE = {"fields": {"db": FileFieldsRequest("t")}}
 
 
 def fields(labels: dict[str, str] | None = None, more: Any = AT_ONCE, **service: Any) -> Plan:
@@ -322,7 +338,7 @@ def test_pause_holds_file_fields_and_the_request_stays() -> None:
 
 def test_job_keeps_no_request_pending() -> None:
     """A job's file fields differ for ever; that is held, and the request is completed."""
-    (note,) = actions(fields(kind=Kind.JOB))
+    (note,) = actions(fields(kind=ServiceMode.JOB))
     assert isinstance(note, NoteState)
     assert note.drop
 
@@ -337,7 +353,7 @@ def test_file_fields_that_swarm_rolled_back_are_not_tried_again() -> None:
     planned = fields(labels, **service)
     assert not [a for a in actions(planned) if isinstance(a, RollService)]
     (note,) = [a for a in actions(planned) if isinstance(a, NoteState)]
-    refused = read_fields(note.put)["db"]
+    refused = read_file_fields_requests(note.put)["db"]
     assert "task failed" in refused.refused
     after = fields(labels, {"fields": {"db": refused}}, **service)
     assert not [a for a in actions(after) if isinstance(a, RollService | NoteState)]
@@ -349,11 +365,13 @@ def test_file_fields_that_swarm_rolled_back_are_not_tried_again() -> None:
 
 def test_damaged_request_for_file_fields_is_ignored() -> None:
     labels = {"vault-bridge.fields.a": "{", "vault-bridge.fields.b": "[]"}
-    assert read_fields(labels) == {}
+    assert read_file_fields_requests(labels) == {}
 
 
-@pytest.mark.parametrize("do", [Do.RESUME, Do.ROTATE], ids=["done", "refused"])
-def test_a_command_of_a_newer_program_is_answered_once(do: Do) -> None:
+@pytest.mark.parametrize(
+    "do", [RequestCommand.RESUME, RequestCommand.ROTATE], ids=["done", "refused"]
+)
+def test_a_command_of_a_newer_program_is_answered_once(do: RequestCommand) -> None:
     """Its label has more than this one reads, and is compared as it is."""
     text = f'{{"do": "{do}", "at": "t", "newer": 1}}'
     read = OperatorRequest.read(text)

@@ -9,7 +9,7 @@ from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Service
-from bridge.model.text.times import instant
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import Unreadable
 from bridge.report.next_step import next_step
 from tests.support.builders import (
@@ -28,7 +28,7 @@ from tests.support.builders import (
 from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 DAY = 86400.0
-MADE = instant(created(1)) / 1e9
+MADE = parse_nanoseconds(created(1)) / 1e9
 FIRST = secret_of(1, labels=GOOD)
 API = service_of("api", "db_v1")
 

@@ -9,7 +9,7 @@ import pytest
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import Annotate, RemoveSecret
 from bridge.model.cycle.plan import Plan
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.swarm.service import Service, Task
 from bridge.model.versions.documents import KvDocument
 from tests.support.builders import (
@@ -134,8 +134,14 @@ def test_another_instance_s_versions_stay() -> None:
     assert not removed(plan_of(desired_of(), world_of(document(4), [*theirs, secret_of(4)])))
 
 
-def _quarantine(service: str = "", by: By = By.OPERATOR) -> dict[str, str]:
-    return {aside_label(f"id-{service}" if service else ""): Quarantine(by, "t", "why").write()}
+def _quarantine(
+    service: str = "", by: QuarantineCause = QuarantineCause.OPERATOR
+) -> dict[str, str]:
+    return {
+        quarantine_label_name(f"id-{service}" if service else ""): Quarantine(
+            by, "t", "why"
+        ).write()
+    }
 
 
 def test_operators_rollback_target_stays() -> None:
@@ -151,7 +157,7 @@ def test_operators_rollback_target_stays() -> None:
 def test_as_many_usable_versions_stay_as_are_retained() -> None:
     """A rollback target remains, however many versions were quarantined since."""
     secrets = [secret_of(n, labels=GOOD) for n in (1, 2, 3)]
-    secrets += [secret_of(n, labels=_quarantine(by=By.FAILURE)) for n in (4, 5, 6)]
+    secrets += [secret_of(n, labels=_quarantine(by=QuarantineCause.FAILURE)) for n in (4, 5, 6)]
     plan = plan_of(desired_of("api"), world_of(document(6), secrets))
     assert removed(plan) == ["db_v1", "db_v4"]
 
@@ -160,7 +166,7 @@ def test_version_without_failures_stays_as_rollback_target() -> None:
     """The only service failed on v2, so v1 is the rollback target from v3."""
     secrets = [
         secret_of(1, labels=GOOD),
-        secret_of(2, labels=_quarantine("api", By.FAILURE)),
+        secret_of(2, labels=_quarantine("api", QuarantineCause.FAILURE)),
         secret_of(3, labels=GOOD),
     ]
     world = world_of(document(3), secrets, [service_of("api", "db_v3")], [])
@@ -172,9 +178,21 @@ def test_the_newest_version_that_each_service_may_have_stays() -> None:
     one, two = service_of("one"), service_of("two")
     secrets = [
         secret_of(1, labels=GOOD),
-        secret_of(2, labels=_quarantine("one", By.FAILURE)),
-        secret_of(3, labels={**_quarantine("one", By.FAILURE), **_quarantine("two", By.FAILURE)}),
-        secret_of(4, labels={**_quarantine("one", By.FAILURE), **_quarantine("two", By.FAILURE)}),
+        secret_of(2, labels=_quarantine("one", QuarantineCause.FAILURE)),
+        secret_of(
+            3,
+            labels={
+                **_quarantine("one", QuarantineCause.FAILURE),
+                **_quarantine("two", QuarantineCause.FAILURE),
+            },
+        ),
+        secret_of(
+            4,
+            labels={
+                **_quarantine("one", QuarantineCause.FAILURE),
+                **_quarantine("two", QuarantineCause.FAILURE),
+            },
+        ),
     ]
     desired = desired_of("one", "two", retain=Retain(1, 0.0))
     world = world_of(document(4), secrets, [one, two], [])
@@ -193,7 +211,7 @@ def test_marks_and_records_of_services_that_are_gone_are_dropped() -> None:
     """In one write for each version, however many there are."""
     done = '{"at": "t", "done": "t"}'
     left = {f"vault-bridge.roll.id-gone{n}": done for n in range(50)}
-    left |= _quarantine("gone", By.FAILURE)
+    left |= _quarantine("gone", QuarantineCause.FAILURE)
     kept = {"vault-bridge.roll.id-api": done}
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={**GOOD, **left, **kept})]
     world = world_of(document(2), secrets, [service_of("api", "db_v2")])

@@ -33,12 +33,12 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import lease_labels
-from bridge.model.stored.marks import By, Quarantine, RollRecord
-from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.stored.refusals import ContentVerdict
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import GOOD, REMADE, SHAPE
-from bridge.model.versions.names import names_of
+from bridge.model.versions.names import candidate_docker_names
 from bridge.report.next_step import next_step
 from tests.support.builders import (
     PATH,
@@ -61,9 +61,9 @@ from tests.support.builders import (
 )
 
 RAW, JSON = Content(format=Format.RAW, field="password"), Content(format=Format.JSON)
-QUARANTINE = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "died").write()}
-OPERATOR = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "because").write()}
-AGAIN = names_of("db", identity(3), 1)[0]
+QUARANTINE = {"vault-bridge.aside.id-api": Quarantine(QuarantineCause.FAILURE, "t", "died").write()}
+OPERATOR = {"vault-bridge.aside": Quarantine(QuarantineCause.OPERATOR, "t", "because").write()}
+AGAIN = candidate_docker_names("db", identity(3), 1)[0]
 
 
 def desired(content: Content = JSON, **more: Any) -> Desired:
@@ -85,7 +85,7 @@ def made(
     """Return a good version with a content's shape; None gives one without that label."""
     own = {GOOD: "t"} | ({SHAPE: content.shape} if content else {}) | dict(labels or {})
     own |= {REMADE: str(remade)} if remade else {}
-    name = names_of("db", identity(version), remade)[0]
+    name = candidate_docker_names("db", identity(version), remade)[0]
     return secret_of(version, labels=own, docker_name=name)
 
 
@@ -103,7 +103,7 @@ def plan(
     request = (
         resync
         if isinstance(resync, OperatorRequest)
-        else OperatorRequest(do=Do.RESYNC, at="t", shape=shape)
+        else OperatorRequest(do=RequestCommand.RESYNC, at="t", shape=shape)
     )
     requests = {"db": request} if resync else {}
     service = service_of("api", references=(reference(on),))
@@ -201,7 +201,7 @@ def test_resync_is_repeated_without_effect() -> None:
 def test_content_that_is_configured_again_is_recreated_again() -> None:
     planned = plan(made(), made(JSON, 1), on=AGAIN, content=RAW)
     (create,) = actions_of(planned, CreateSecret)
-    assert create.docker_name == names_of("db", identity(3), 2)[0]
+    assert create.docker_name == candidate_docker_names("db", identity(3), 2)[0]
     assert create.labels[REMADE] == "2"
 
 
@@ -221,7 +221,7 @@ def test_failed_copy_is_rolled_back_to_the_former_copy() -> None:
 
 def test_version_that_failed_in_its_former_content_is_recreated() -> None:
     """For all services, as with ``on_failure: all``: the mended template is tried."""
-    quarantine = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "died").write()}
+    quarantine = {"vault-bridge.aside": Quarantine(QuarantineCause.FAILURE, "t", "died").write()}
     planned = plan(made(version=2), made(RAW, 0, quarantine), on="db_v2")
     (create,) = actions_of(planned, CreateSecret)
     assert create.docker_name == AGAIN
@@ -231,7 +231,7 @@ def test_rollback_names_the_copy_to_return_to() -> None:
     """Both are version 3; without a name it is the latest that is not quarantined."""
     secrets = (made(version=2), made(), made(JSON, 1))
     for secret, marked in (("db_v3", {AGAIN}), ("", set())):
-        request = OperatorRequest(do=Do.ROLLBACK, at="t", to=3, secret=secret)
+        request = OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=3, secret=secret)
         assert OperatorRequest.read(request.write()) == request
         planned = plan(*secrets, on=AGAIN, resync=request)
         notes = [n for n in actions_of(planned, Annotate) if n.reason == Reason.SET_ASIDE]
@@ -247,7 +247,9 @@ def test_resync_is_refused_on_lasting_errors_and_waits_on_transient_ones() -> No
     assert "destroyed" in refusal(gone)
     away = Unreadable(Reason.VAULT_UNREACHABLE, "away", everywhere=True)
     assert not plan(made(), vault=away).chains
-    verdict = Verdict(identity(3), JSON.shape, Reason.FORMAT_CANNOT_HOLD, "it has a nut in it")
+    verdict = ContentVerdict(
+        identity(3), JSON.shape, Reason.FORMAT_CANNOT_HOLD, "it has a nut in it"
+    )
     refused = plan(made(), verdicts={"db": verdict})
     assert "a nut" in refusal(refused)
     assert refused.conditions[0].versions == (3,)
@@ -277,7 +279,7 @@ def test_recreated_version_counts_once_for_retain() -> None:
 def test_a_generation_is_rotated_instead() -> None:
     """Vault gives its credential out once; `plan` names the command."""
     secret = generation_secret(1, labels={SHAPE: RAW.shape})
-    requests = {"db": OperatorRequest(do=Do.RESYNC, at="t", shape=JSON.shape)}
+    requests = {"db": OperatorRequest(do=RequestCommand.RESYNC, at="t", shape=JSON.shape)}
     service = service_of("api", "db_v1")
     desired = desired_of(secrets=[leased("api")])
     planned = plan_of(desired, leased_world([secret], [service], wishes=requests))

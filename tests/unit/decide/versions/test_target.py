@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
 from bridge.model.cycle.memory import Memory
@@ -17,30 +17,30 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, RollRecord
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.swarm.service import UpdateState
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Unreadable
 from bridge.model.versions.labels import DELETION, UNUSED, labels_of
-from bridge.model.versions.names import names_of
+from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     actions_of,
     after,
     created,
     desired_of,
     document,
-    foreign,
     identity,
     plan_of,
     reference,
     secret_of,
     service_of,
+    unmanaged_secret,
     world_of,
 )
 from tests.unit.decide.rollout.rollout_scenes import GOOD
@@ -107,7 +107,7 @@ def test_missing_in_vault_is_held_and_changes_nothing(
 
 def remember_once(desired: Desired, world: World) -> Memory:
     """Return the memory after one cycle."""
-    return remember(desired, Memory(), world, (), NOW)
+    return next_memory(desired, Memory(), world, (), NOW)
 
 
 def test_path_that_was_never_mirrored_is_reported_missing_at_once() -> None:
@@ -126,11 +126,11 @@ def _restored(*versions: DockerSecret) -> World:
     kv_versions = {1: KvVersion(created(1)), 2: KvVersion(LATER)}
     api = service_of("api", "db_v4")
     four = secret_of(4, labels={**GOOD, **NOTED} if versions else GOOD)
-    return world_of(KvDocument(BORN, 2, kv_versions), [four, *versions], [api])
+    return world_of(KvDocument(PATH_CREATED, 2, kv_versions), [four, *versions], [api])
 
 
 def _second_2(age: float) -> DockerSecret:
-    made = Identity(PATH, BORN, 2, LATER)
+    made = Identity(PATH, PATH_CREATED, 2, LATER)
     return DockerSecret("id-db_v2", "db_v2", NOW - age, labels_of("default", "db", made))
 
 
@@ -148,7 +148,7 @@ def test_version_written_after_a_restore_is_newer_whatever_its_number() -> None:
 
 def test_after_a_restore_services_move_to_the_version_written_since() -> None:
     """And stay there while Vault is away: the mark is in the swarm."""
-    mark = {"vault-bridge.aside": Quarantine(By.RESTORE, "x", "restored").write()}
+    mark = {"vault-bridge.aside": Quarantine(QuarantineCause.RESTORE, "x", "restored").write()}
     world = _restored(_second_2(1.0))
     four = secret_of(4, labels={**GOOD, **mark})
     for vault in (world.vault, VaultView(as_of=NOW, paths={PATH: AWAY})):
@@ -163,11 +163,11 @@ AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "no answer")
 
 def _failed_since(on: str, **changes: Any) -> Plan:
     """Plan for a failure on the version written since the restore; the service ran v4 before."""
-    mark = {"vault-bridge.aside": Quarantine(By.RESTORE, "x", "restored").write()}
+    mark = {"vault-bridge.aside": Quarantine(QuarantineCause.RESTORE, "x", "restored").write()}
     four = secret_of(4, labels={**GOOD, **mark})
     before = RollRecord(before=(reference("db_v4").write(),), index=10, at="t").write()
     since = _second_2(1.0)
-    failed = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "x", "died").write()}
+    failed = {"vault-bridge.aside.id-api": Quarantine(QuarantineCause.FAILURE, "x", "died").write()}
     labels = {**since.labels, "vault-bridge.roll.id-api": before, **failed}
     first = secret_of(1, labels=GOOD)
     world = _restored()
@@ -204,7 +204,7 @@ def test_a_path_written_anew_gives_another_secret_under_a_clash_name() -> None:
     second = document(1, born="2026-11-20T00:00:00Z")
     plan = plan_of(desired_of(), world_of(second, [secret_of(1)]))
     (create,) = creates(plan)
-    assert create.docker_name == names_of("db", create.identity)[1]
+    assert create.docker_name == candidate_docker_names("db", create.identity)[1]
     assert re.fullmatch("db_v1_[a-z2-7]{4}", create.docker_name)
 
 
@@ -212,11 +212,11 @@ def test_a_third_life_gets_a_name_even_where_its_first_suffix_is_taken() -> None
     """I12: four characters may come twice; the next ones do not."""
     second = document(1, born="2026-11-20T00:00:00Z")
     (create,) = creates(plan_of(desired_of(), world_of(second, [secret_of(1)])))
-    _, first_choice, second_choice, *_ = names_of("db", create.identity)
+    _, first_choice, second_choice, *_ = candidate_docker_names("db", create.identity)
     taken = secret_of(1, born="2026-11-10T00:00:00Z", docker_name=first_choice)
     (create,) = creates(plan_of(desired_of(), world_of(second, [secret_of(1), taken])))
     assert create.docker_name == second_choice
-    foreigner = [secret_of(1), foreign(first_choice)]
+    foreigner = [secret_of(1), unmanaged_secret(first_choice)]
     assert not creates(plan_of(desired_of(), world_of(second, foreigner)))
 
 
@@ -241,7 +241,7 @@ def test_another_path_in_the_configuration_gives_another_secret_under_a_clash_na
 
 
 @pytest.mark.parametrize(
-    "holder", [foreign("db_v1"), foreign("DB_V1"), secret_of(1, instance="other")]
+    "holder", [unmanaged_secret("db_v1"), unmanaged_secret("DB_V1"), secret_of(1, instance="other")]
 )
 def test_a_name_that_is_not_ours_is_held_and_the_value_not_read(holder: object) -> None:
     """A foreign secret, one that differs in case only, and another instance's stay as they are."""
@@ -252,19 +252,19 @@ def test_a_name_that_is_not_ours_is_held_and_the_value_not_read(holder: object) 
 
 def test_a_refused_content_is_not_read_again_until_something_changed() -> None:
     """The verdict holds for this identity and this shape, and for nothing else."""
-    verdict = Verdict(identity(1), "raw:password", Reason.FIELD_MISSING, "no such field")
+    verdict = ContentVerdict(identity(1), "raw:password", Reason.FIELD_MISSING, "no such field")
     held = plan_of(desired_of(), world_of(document(1), verdicts={"db": verdict}))
     assert not creates(held)
     assert held.conditions[0].reason == Reason.FIELD_MISSING
     newer = plan_of(desired_of(), world_of(document(2), verdicts={"db": verdict}))
     assert creates(newer)
-    reshaped = Verdict(identity(1), "raw:pass", Reason.FIELD_MISSING, "no such field")
+    reshaped = ContentVerdict(identity(1), "raw:pass", Reason.FIELD_MISSING, "no such field")
     assert creates(plan_of(desired_of(), world_of(document(1), verdicts={"db": reshaped})))
 
 
 def test_a_version_set_aside_for_the_name_is_not_given_to_anybody() -> None:
     """I11: the newest version that is not set aside is the target."""
-    quarantine = Quarantine(By.OPERATOR, "t", "why").write()
+    quarantine = Quarantine(QuarantineCause.OPERATOR, "t", "why").write()
     world = world_of(
         document(2),
         [

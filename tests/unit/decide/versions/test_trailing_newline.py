@@ -12,7 +12,7 @@ from tests.unit.decide.files_shop import Shop
 
 
 def newest(shop):
-    return shop.look().mirrors_of("default", "db")[0]
+    return shop.look().versions_of("default", "db")[0]
 
 
 @pytest.mark.parametrize("retained", [1, pytest.param(5, marks=pytest.mark.simulation)])

@@ -13,7 +13,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.view import Unread
+from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import GOOD, ROLL, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -32,10 +32,12 @@ PROVED = {GOOD: "t"}
 DONE = {f"{ROLL}id-api": RollRecord(before=(), index=9, at="t", done="t").write()}
 OPEN = {f"{ROLL}id-api": RollRecord(before=(), index=9, at="t").write()}
 OF_GONE = {f"{ROLL}id-gone": RollRecord(before=(), index=9, at="t").write()}
-STRANGE = Unread("service", "id-strange", "strange", error="KeyError")
+STRANGE = UnparsedObject("service", "id-strange", "strange", error="KeyError")
 
 
-def planned(service: Service, *secrets: DockerSecret, unread: tuple[Unread, ...] = ()) -> Plan:
+def planned(
+    service: Service, *secrets: DockerSecret, unread: tuple[UnparsedObject, ...] = ()
+) -> Plan:
     """Plan for the versions of ``db`` and one service, with some unreadable objects."""
     desired = desired_of("api", rollout=Rollout(bake=0.0), retain=Retain(1, 0.0))
     world = world_of(document(len(secrets)), secrets, [service], unread=unread)
@@ -106,7 +108,7 @@ def test_a_docker_secret_that_may_be_a_version_holds_its_secret_and_no_other() -
         if isinstance(path, KvPath)
     ]
     services = [service_of("api", "db_v1"), service_of("web", "other_v1")]
-    odd = Unread("secret", "id-odd", "db_v3", error="KeyError")
+    odd = UnparsedObject("secret", "id-odd", "db_v3", error="KeyError")
     paths = {secret.source: document(3) for secret in secrets}
     world = world_of(paths, mirrored, services)
     plan = plan_of(desired_of(secrets=secrets), world)
@@ -120,7 +122,7 @@ def test_a_docker_secret_that_may_be_a_version_holds_its_secret_and_no_other() -
 
 
 def test_a_service_of_the_configuration_is_named_and_the_others_roll() -> None:
-    odd = Unread("service", "id-web", "web", error="TypeError")
+    odd = UnparsedObject("service", "id-web", "web", error="TypeError")
     world = world_of(
         document(2), [secret_of(1), secret_of(2)], [service_of("api", "db_v1")], unread=(odd,)
     )

@@ -10,10 +10,10 @@ import pytest
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import Service, Task, UpdateState
-from bridge.model.versions.labels import RETIRED, SAME, UNUSED
+from bridge.model.versions.labels import RETIRED, SAME_BYTES, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -51,11 +51,11 @@ def _noted(plan: Plan) -> list[tuple[str, list[str], list[str]]]:
 
 def test_older_version_with_the_current_value_is_not_unused() -> None:
     """Another field of the path was changed, or Vault has a former value again."""
-    same = {**GOOD, SAME: "id-db_v1"}
+    same = {**GOOD, SAME_BYTES: "id-db_v1"}
     assert _noted(_plan(API, second=same)) == []
     assert _noted(_plan(API, first={UNUSED: "t"}, second=same)) == [("db_v1", [RETIRED], [UNUSED])]
     chain = [secret_of(1, labels=GOOD), secret_of(2, labels=same)]
-    chain.append(secret_of(3, labels={**GOOD, SAME: "id-db_v2"}))
+    chain.append(secret_of(3, labels={**GOOD, SAME_BYTES: "id-db_v2"}))
     chain.append(secret_of(4, labels=GOOD))
     for newest, over in ((3, []), (4, ["db_v1", "db_v2", "db_v3"])):
         world = world_of(document(newest), chain[:newest], [service_of("api", f"db_v{newest}")])
@@ -95,7 +95,7 @@ def _created(ago, state="running"):
 )
 def test_task_whose_predecessor_is_forgotten_must_stay_up(changed_ago, tasks, is_marked):
     """I16: without a task history, a crash loop shows only as tasks that are always new."""
-    api = replace(API, written=NOW - changed_ago, scaled=True)
+    api = replace(API, written=NOW - changed_ago, last_write_scaled=True)
     assert bool(_noted(_plan(api, tasks=tasks))) == is_marked
     assert _noted(_plan(api, tasks=tasks, first={UNUSED: "t"})) == []
 
@@ -154,7 +154,9 @@ def test_unused_mark_is_withdrawn_when_a_service_uses_the_version_again() -> Non
 
 
 def test_unused_mark_is_withdrawn_after_an_operators_rollback() -> None:
-    quarantine = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "it leaks").write()}
+    quarantine = {
+        "vault-bridge.aside": Quarantine(QuarantineCause.OPERATOR, "t", "it leaks").write()
+    }
     rolled_back = service_of("api", "db_v1")
     assert _noted(_plan(rolled_back, first={UNUSED: "t"}, second=quarantine)) == [
         ("db_v1", [RETIRED], [UNUSED])
@@ -164,24 +166,35 @@ def test_unused_mark_is_withdrawn_after_an_operators_rollback() -> None:
 @pytest.mark.parametrize("on", [API, OLD], ids=["before-the-roll-back", "after-it"])
 def test_unused_mark_is_withdrawn_before_and_after_services_roll_back(on: Service) -> None:
     """Whoever retired its value now, as `status` suggested before, would lock them out."""
-    quarantine = Quarantine(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
-    plan = _plan(on, first={UNUSED: "t"}, second={**GOOD, aside_label(): quarantine})
+    quarantine = Quarantine(
+        QuarantineCause.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right"
+    ).write()
+    plan = _plan(on, first={UNUSED: "t"}, second={**GOOD, quarantine_label_name(): quarantine})
     assert _noted(plan) == [("db_v1", [RETIRED], [UNUSED])]
 
 
 def test_only_the_rollback_targets_unused_mark_is_withdrawn() -> None:
     """The versions before it are still unused."""
-    quarantine = Quarantine(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
+    quarantine = Quarantine(
+        QuarantineCause.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right"
+    ).write()
     noted = {**GOOD, UNUSED: "t"}
     secrets = [secret_of(n, labels=noted) for n in (1, 2)]
-    secrets.append(secret_of(3, labels={**GOOD, aside_label(): quarantine}))
+    secrets.append(secret_of(3, labels={**GOOD, quarantine_label_name(): quarantine}))
     world = world_of(document(3), secrets, [service_of("api", "db_v2")])
     assert _noted(plan_of(desired_of("api"), world)) == [("db_v2", [RETIRED], [UNUSED])]
 
 
 @pytest.mark.parametrize(
     "labels",
-    [{}, {aside_label("id-api"): Quarantine(By.FAILURE, "t", "it crashed").write()}],
+    [
+        {},
+        {
+            quarantine_label_name("id-api"): Quarantine(
+                QuarantineCause.FAILURE, "t", "it crashed"
+            ).write()
+        },
+    ],
     ids=["replaced before it was good", "failed"],
 )
 def test_a_version_that_was_never_good_is_noted_too(labels: dict[str, str]) -> None:
@@ -195,7 +208,17 @@ def test_a_version_that_was_never_good_is_noted_too(labels: dict[str, str]) -> N
 @pytest.mark.parametrize("first", [{}, {UNUSED: "t"}], ids=["new", "noted"])
 @pytest.mark.parametrize(
     ("held", "quarantine"),
-    [("pw_v1", {}), ("pw_v2", {aside_label(): Quarantine(By.OPERATOR, "t", "it leaks").write()})],
+    [
+        ("pw_v1", {}),
+        (
+            "pw_v2",
+            {
+                quarantine_label_name(): Quarantine(
+                    QuarantineCause.OPERATOR, "t", "it leaks"
+                ).write()
+            },
+        ),
+    ],
     ids=["on-it", "about-to-go-back"],
 )
 def test_another_secret_of_the_path_may_need_the_value(
@@ -229,7 +252,15 @@ def test_no_value_is_called_unused_while_services_fail_on_the_newest() -> None:
     ("other", "withdrawn"),
     [
         ({}, False),
-        ({**GOOD, aside_label("id-api"): Quarantine(By.FAILURE, "t", "w").write()}, False),
+        (
+            {
+                **GOOD,
+                quarantine_label_name("id-api"): Quarantine(
+                    QuarantineCause.FAILURE, "t", "w"
+                ).write(),
+            },
+            False,
+        ),
         (None, False),
         (GOOD, True),
     ],

@@ -6,22 +6,27 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.errors import Exit
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
 from bridge.model.cycle.plan import paths_to_confirm
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.vault.view import NOT_YET
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    quarantine_label_name,
+)
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ALLOWED, BLOCKED, DELETION, RETIRED, UNUSED
 from bridge.report.status.exits import exit_code
 from bridge.setup.render import current_names
 from tests.support.builders import (
-    BORN,
     NOW,
     PATH,
+    PATH_CREATED,
     actions_of,
     desired_of,
     document,
@@ -69,10 +74,10 @@ def dropped(planned, label):
 
 
 def quarantine_label(by, service="id-api"):
-    return {aside_label(service): Quarantine(by, BORN, "exit 3").write()}
+    return {quarantine_label_name(service): Quarantine(by, PATH_CREATED, "exit 3").write()}
 
 
-FAILED = quarantine_label(By.FAILURE) | open_roll("api")
+FAILED = quarantine_label(QuarantineCause.FAILURE) | open_roll("api")
 
 
 @pytest.mark.parametrize("on", ["db_v1", None], ids=["on v1", "without a version"])
@@ -100,7 +105,7 @@ def test_a_deleted_path_takes_its_versions_along(answer):
     assert gets(plan(answer, GOOD, {})) == []
 
 
-@pytest.mark.parametrize("answer", [AWAY, NOT_YET, document(1)])
+@pytest.mark.parametrize("answer", [AWAY, NOT_READ_YET, document(1)])
 @pytest.mark.parametrize("label", ["deleted", "destroyed", "damaged"])
 def test_deletion_is_remembered_while_vault_does_not_answer(answer, label):
     assert gets(plan(answer, GOOD, {})) == ["db_v2"]
@@ -110,7 +115,9 @@ def test_deletion_is_remembered_while_vault_does_not_answer(answer, label):
 
 def test_a_command_that_does_not_ask_vault_knows_of_a_deletion():
     desired, observed = desired_of("api"), world(AWAY, GOOD, {DELETION: "deleted"})
-    planned = plan_of(desired, replace(observed, vault=infer_vault(desired, observed.swarm, NOW)))
+    planned = plan_of(
+        desired, replace(observed, vault=infer_vault_view(desired, observed.swarm, NOW))
+    )
     assert (gets(planned), planned.conditions[0].reason) == ([], Reason.VERSION_DELETED)
 
 
@@ -130,8 +137,8 @@ def test_a_service_that_has_a_destroyed_version_keeps_it():
         (GOOD, {}, ["db_v1"]),
         (GOOD, DELETED, ["db_v1"]),
         (GOOD, DESTROYED, []),
-        (GOOD | {UNUSED: BORN}, {}, []),
-        (GOOD | {RETIRED: BORN}, {}, []),
+        (GOOD | {UNUSED: PATH_CREATED}, {}, []),
+        (GOOD | {RETIRED: PATH_CREATED}, {}, []),
         (GOOD | {DELETION: "destroyed", ALLOWED: "destroyed"}, DESTROYED, ["db_v1"]),
         (GOOD | {DELETION: "deleted", ALLOWED: "deleted"}, DESTROYED, []),
     ],
@@ -145,7 +152,7 @@ def test_the_rollback_target_is_neither_destroyed_nor_retired(first, how, target
 
 
 def test_a_blocked_rollout_returns_to_no_destroyed_version():
-    mark = Blocked(reason=Reason.IMAGE_MISSING, why="no image", at=BORN, back=True)
+    mark = BlockedRollout(reason=Reason.IMAGE_MISSING, why="no image", at=PATH_CREATED, back=True)
     blocked = open_roll("api") | {BLOCKED + "id-api": mark.write()}
     assert gets(plan(vault(2), GOOD, blocked, on="db_v2")) == ["db_v1"]
     assert gets(plan(vault(2, v1=DESTROYED), GOOD, blocked, on="db_v2")) == []
@@ -154,7 +161,7 @@ def test_a_blocked_rollout_returns_to_no_destroyed_version():
 @pytest.mark.parametrize("how", [DELETED, DESTROYED])
 def test_a_rollback_passes_over_a_deleted_version_that_the_service_never_had(how):
     assert gets(plan(vault(3, v2=how), GOOD, {}, FAILED, on="db_v3")) == ["db_v1"]
-    rolled_back = plan(vault(3, v2=how), GOOD, {}, quarantine_label(By.FAILURE))
+    rolled_back = plan(vault(3, v2=how), GOOD, {}, quarantine_label(QuarantineCause.FAILURE))
     assert (gets(rolled_back), exit_code(rolled_back)) == ([], Exit.ROLL_FAILED)
 
 
@@ -165,17 +172,19 @@ def test_a_failed_service_is_rolled_back_if_the_corrected_version_is_deleted():
 
 @pytest.mark.parametrize("label", [UNUSED, RETIRED])
 def test_a_new_service_that_fails_on_the_good_version_does_not_get_the_retired_one(label):
-    newest = GOOD | quarantine_label(By.SERVICE)
+    newest = GOOD | quarantine_label(QuarantineCause.SERVICE)
     assert gets(plan(vault(2), GOOD, newest, on=None)) == ["db_v1"]
-    planned = plan(vault(2), GOOD | {label: BORN}, newest, on=None)
+    planned = plan(vault(2), GOOD | {label: PATH_CREATED}, newest, on=None)
     assert (gets(planned), planned.conditions[0].state) == ([], State.DEGRADED)
 
 
 @pytest.mark.parametrize("warned", [False, True])
 def test_an_operator_who_was_warned_may_roll_back_to_a_destroyed_version(warned):
-    request = OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1, deletion="destroyed" * warned)
+    request = OperatorRequest(
+        do=RequestCommand.ROLLBACK, at=PATH_CREATED, to=1, deletion="destroyed" * warned
+    )
     request = OperatorRequest.read(request.write())
-    first = GOOD | {UNUSED: BORN, DELETION: "destroyed"}
+    first = GOOD | {UNUSED: PATH_CREATED, DELETION: "destroyed"}
     planned = plan(vault(2, v1=DESTROYED), first, GOOD, on="db_v2", wishes={"db": request})
     (answer,) = actions_of(planned, NoteState)
     assert answer.reason == (Reason.WISHED if warned else Reason.WISH_REFUSED)
@@ -189,8 +198,13 @@ def test_an_operator_who_was_warned_may_roll_back_to_a_destroyed_version(warned)
     [
         (GOOD, {DELETION: "destroyed"}, "db_v1", "db_v1"),
         (GOOD, {DELETION: "deleted"}, "db_v2", "db_v2"),
-        (GOOD | {RETIRED: BORN}, GOOD | quarantine_label(By.SERVICE), "db_v2", None),
-        (GOOD | {DELETION: "destroyed"}, quarantine_label(By.FAILURE), "db_v2", None),
+        (
+            GOOD | {RETIRED: PATH_CREATED},
+            GOOD | quarantine_label(QuarantineCause.SERVICE),
+            "db_v2",
+            None,
+        ),
+        (GOOD | {DELETION: "destroyed"}, quarantine_label(QuarantineCause.FAILURE), "db_v2", None),
     ],
 )
 def test_render_names_no_withheld_version(first, second, on, name):
@@ -210,7 +224,7 @@ def test_the_path_of_a_version_is_read_again_before_an_update():
 # --- a failure outlives its service ---------------------------------------------------------------
 
 
-@pytest.mark.parametrize("by", [By.FAILURE, By.SUSPECT])
+@pytest.mark.parametrize("by", [QuarantineCause.FAILURE, QuarantineCause.SUSPECT])
 @pytest.mark.parametrize("on", ["db_v1", "db_v2", None])
 def test_a_failure_holds_and_is_reported_after_its_service_was_removed(by, on):
     planned = plan(vault(2), GOOD, quarantine_label(by, "id-canary"), on=on)
@@ -221,15 +235,20 @@ def test_a_failure_holds_and_is_reported_after_its_service_was_removed(by, on):
 
 
 def test_retry_or_a_newer_version_ends_the_failure_of_a_removed_service():
-    failed, label = quarantine_label(By.FAILURE, "id-canary"), aside_label("id-canary")
-    retry = {"db": OperatorRequest(do=Do.RETRY, at=BORN)}
+    failed, label = (
+        quarantine_label(QuarantineCause.FAILURE, "id-canary"),
+        quarantine_label_name("id-canary"),
+    )
+    retry = {"db": OperatorRequest(do=RequestCommand.RETRY, at=PATH_CREATED)}
     assert dropped(plan(vault(2), GOOD, failed, wishes=retry), label) == ["db_v2"]
     newer = plan(vault(3), GOOD, failed, {})
     assert (gets(newer), dropped(newer, label)) == (["db_v3"], [])
-    superseded = plan(vault(3), GOOD, failed | {UNUSED: BORN}, GOOD, on="db_v3")
+    superseded = plan(vault(3), GOOD, failed | {UNUSED: PATH_CREATED}, GOOD, on="db_v3")
     assert dropped(superseded, label) == ["db_v2"]
 
 
 def test_no_rollback_leads_to_a_version_that_failed_on_a_removed_service():
-    planned = plan(vault(3), GOOD, quarantine_label(By.FAILURE, "id-canary"), FAILED, on="db_v3")
+    planned = plan(
+        vault(3), GOOD, quarantine_label(QuarantineCause.FAILURE, "id-canary"), FAILED, on="db_v3"
+    )
     assert gets(planned) == ["db_v1"]

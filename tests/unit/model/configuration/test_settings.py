@@ -18,7 +18,7 @@ from bridge.model.configuration.settings import (
     is_loopback,
     name_in_vault,
 )
-from bridge.report.policy.rules import custody_name, login_role, pipeline_name
+from bridge.report.policy.rules import custody_policy_name, login_role, pipeline_policy_name
 
 INSTANCES = (
     *("default", "blue", "custody", "pipeline", "custody-bridge", "blue-custody"),
@@ -44,7 +44,7 @@ def test_no_two_instances_share_a_policy() -> None:
         vault = VaultSettings(
             address="https://vault", auth=AppRole("r", "s"), policy=name_in_vault(instance)
         )
-        names[instance] = {vault.policy, custody_name(vault), pipeline_name(vault)}
+        names[instance] = {vault.policy, custody_policy_name(vault), pipeline_policy_name(vault)}
     assert names["default"] == {"swarm-bridge", "swarm-bridge-custody", "swarm-bridge-pipeline"}
     assert "swarm-bridge-blue" in names["blue"]
     for one, other in combinations(INSTANCES, 2):

@@ -5,7 +5,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from bridge.model.configuration.window import Window, opening_of
+from bridge.model.configuration.window import Window, next_window_opening
 
 BERLIN = ZoneInfo("Europe/Berlin")
 
@@ -72,7 +72,7 @@ def test_a_window_opens_when_announced_although_the_clock_changes(allow, zone, d
     for now in minutes:
         later = [opening for opening in changed[::2] if opening > now]
         if later and not window.is_open(now):
-            assert opening_of([window], now) == later[0]
+            assert next_window_opening([window], now) == later[0]
 
 
 def test_days_accept_lists_and_ranges_and_default_to_every_day() -> None:
@@ -103,6 +103,6 @@ def test_invalid_window_is_refused_with_its_cause(allow: str, zone: str, words: 
 def test_earliest_window_opens_first_and_no_window_means_always_open() -> None:
     mornings = Window.read("08:00-09:00", "Europe/Berlin")
     moment = at("2026-11-23T12:00")
-    assert opening_of([NIGHTS, mornings], moment) == at("2026-11-23T22:00")
-    assert opening_of([NIGHTS, mornings], at("2026-11-23T08:30")) is None
-    assert opening_of([], moment) is None
+    assert next_window_opening([NIGHTS, mornings], moment) == at("2026-11-23T22:00")
+    assert next_window_opening([NIGHTS, mornings], at("2026-11-23T08:30")) is None
+    assert next_window_opening([], moment) is None

@@ -5,7 +5,7 @@ import pytest
 
 from bridge.errors import ContentRefused
 from bridge.model.content import sandbox
-from bridge.model.content.template import fill, mistake_in
+from bridge.model.content.template import render_template, template_error
 from bridge.model.reasons import Reason
 
 FIELDS = {"v": "c4n4ry", "n": "100000", "huge": 10**9, "long": "ab\t\n" * 25_000}
@@ -46,9 +46,9 @@ COSTLY = [
 @pytest.mark.parametrize("text", COSTLY)
 def test_a_costly_template_loads_and_is_refused(text, monkeypatch):
     monkeypatch.setattr(sandbox, "MAX_STEPS", 50_000)  # test_limits.py has the real budget
-    assert mistake_in(text) == ""
+    assert template_error(text) == ""
     with pytest.raises(ContentRefused, match="exceeds a limit") as refused:
-        fill(text, FIELDS)
+        render_template(text, FIELDS)
     assert refused.value.reason == Reason.TEMPLATE_FAILED
     assert "c4n4ry" not in str(refused.value)
 
@@ -66,7 +66,7 @@ def test_a_costly_template_loads_and_is_refused(text, monkeypatch):
     ids=["brackets", "filters", "blocks", "digits", "tokens", "length"],
 )
 def test_oversized_template_fails_validation(text):
-    assert "exceeds a limit" in mistake_in(text)
+    assert "exceeds a limit" in template_error(text)
 
 
 @pytest.mark.parametrize(
@@ -90,16 +90,16 @@ def test_oversized_template_fails_validation(text):
 def test_ordinary_template_renders_as_in_plain_jinja2(text):
     fields = {"a": "abc", "pem": ("A" * 64 + "\n") * 3500}
     fields["m"] = {f"key_{number}": f"{number:040}" for number in range(2000)}
-    assert fill(text, fields) == jinja2.Template(text).render(fields)
+    assert render_template(text, fields) == jinja2.Template(text).render(fields)
 
 
 def test_base64():
-    assert fill("{{ (u ~ ':é?>') | b64encode }}", {"u": "a"}) == "YTrDqT8+"
+    assert render_template("{{ (u ~ ':é?>') | b64encode }}", {"u": "a"}) == "YTrDqT8+"
     for text, decoded in [("YTrD\nqT8+\n", "a:é?>"), ("YTrDqT8-", "a:é?>"), ("", "")]:
-        assert fill("{{ v | b64decode }}", {"v": text}) == decoded
+        assert render_template("{{ v | b64decode }}", {"v": text}) == decoded
     for fields, message in [({"v": "a!"}, "not base64"), ({"v": "/w=="}, "UTF-8"), ({}, "no such")]:
         with pytest.raises(ContentRefused, match=message):
-            fill("{{ v | b64decode }}", fields)
+            render_template("{{ v | b64decode }}", fields)
 
 
 @pytest.mark.parametrize(
@@ -118,4 +118,4 @@ def test_base64():
 )
 def test_vault_agent_template_gets_conversion_advice(text, advice):
     for part in ("Vault Agent", *advice):
-        assert part in mistake_in(text)
+        assert part in template_error(text)

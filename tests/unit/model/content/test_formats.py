@@ -24,7 +24,7 @@ from hypothesis import strategies as st
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
 from bridge.model.content.payload import render
-from bridge.model.content.template import mistake_in
+from bridge.model.content.template import template_error
 
 DOTENV = Content(format=Format.DOTENV)
 CANARY = "canary-4711"
@@ -174,7 +174,7 @@ def test_wrong_base64_alphabet_suggests_the_right_one(
 @cache
 def template(text: str, newline: TrailingNewline = TrailingNewline.KEEP) -> Content:
     """Return the content rules for a valid template."""
-    assert not mistake_in(text)
+    assert not template_error(text)
     return Content(format=Format.TEMPLATE, template=text, trailing_newline=newline)
 
 
@@ -300,7 +300,7 @@ def test_field_name_parsed_as_arithmetic_fails_validation(text: str) -> None:
     """The error comes before any version is read, even if the field exists."""
     (name,) = re.findall(r"[a-z]+[-/][a-z.-]+[a-z]", text)
     line = text.count("\n") + 1
-    error = mistake_in(text)
+    error = template_error(text)
     assert error.startswith(f"line {line} of the template: `{name}` ")
     assert f'fields["{name}"]' in error
 
@@ -318,7 +318,7 @@ def test_field_name_parsed_as_arithmetic_fails_validation(text: str) -> None:
     ],
 )
 def test_intended_dashes_pass_validation(text: str) -> None:
-    assert not mistake_in(text)
+    assert not template_error(text)
 
 
 @pytest.mark.parametrize(
@@ -334,7 +334,7 @@ def test_intended_dashes_pass_validation(text: str) -> None:
     ],
 )
 def test_unsupported_template_syntax_gets_a_helpful_error(text: str, words: str) -> None:
-    assert words in mistake_in(text)
+    assert words in template_error(text)
 
 
 @pytest.mark.parametrize(("value", "text"), [(True, b"true"), (5, b"5"), ("a/b", b"a%2Fb")])
@@ -362,7 +362,7 @@ def test_arbitrary_template_raises_no_unexpected_error(
 ) -> None:
     """The result is a validation error, a refusal or content, even with misleading names."""
     text = gap.join(["{{", *words, "}}"] if whole else words)
-    if mistake_in(text):
+    if template_error(text):
         return
     with contextlib.suppress(ContentRefused):
         render({"a": CANARY, "b": 1, "b-c": CANARY}, template(text))

@@ -3,18 +3,18 @@
 import pytest
 
 from bridge.errors import ContentRefused
-from bridge.model.content.template import fields_in, fill, mistake_in
+from bridge.model.content.template import fields_in, render_template, template_error
 
 
 @pytest.mark.parametrize("name", ["values", "items", "keys", "update"])
 @pytest.mark.parametrize("form", ["{}", "fields.{}", "fields['{}']", "'' ~ fields.{}"])
 def test_the_field_is_printed_or_named_as_missing(name, form):
     template = "{{ " + form.format(name) + " }}"
-    assert not mistake_in(template)
-    assert fill(template, {name: "x"}) == "x"
+    assert not template_error(template)
+    assert render_template(template, {name: "x"}) == "x"
     assert fields_in(template) == {name}
     with pytest.raises(ContentRefused, match=f"'{name}', and the version has no such field"):
-        fill(template, {"other": "x"})
+        render_template(template, {"other": "x"})
 
 
 @pytest.mark.parametrize(
@@ -28,4 +28,4 @@ def test_the_field_is_printed_or_named_as_missing(name, form):
     ],
 )
 def test_nested_fields_defaults_and_methods(template):
-    assert fill(template, {"values": "x", "map": {"items": ["x"]}}) == "x"
+    assert render_template(template, {"values": "x", "map": {"items": ["x"]}}) == "x"

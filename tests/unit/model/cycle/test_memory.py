@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from bridge.model.cycle.memory import Backoff, Memory, SecondLook, Trial, Watch
+from bridge.model.cycle.memory import AliasTrial, Backoff, Memory, PendingConfirmation, TaskWatch
 from bridge.model.reasons import Reason
 from tests.support.builders import NOW, identity, life
 
-WATCH = Watch(
+WATCH = TaskWatch(
     wanted=frozenset({"a"}),
     good=frozenset({"t"}),
     since=NOW - 5,
@@ -27,12 +27,12 @@ FULL = Memory(
     verdicts={},
     backoffs={"k": Backoff(tries=1, until=NOW + 2, message="m")},
     rolls={("s", "a"): (NOW - 4, NOW - 3)},
-    second_looks={"db": SecondLook(Reason.PATH_MISSING, NOW - 6)},
+    second_looks={"db": PendingConfirmation(Reason.PATH_MISSING, NOW - 6)},
     vanished={"i": NOW - 7},
     lease_ends={"i": NOW - 8},
     dates={("i", NOW - 50): NOW - 40},
     met={("s", 12.0): NOW - 30},
-    trials={("s", "a"): Trial(earlier=4.0, current=2.0, looked=NOW - 1)},
+    trials={("s", "a"): AliasTrial(earlier=4.0, current=2.0, looked=NOW - 1)},
     values=frozenset({"db_v1"}),
     lives={"i": life()},
 )
@@ -66,9 +66,9 @@ def _times(value: Any) -> list[float]:
 
 @pytest.mark.parametrize("by", [-7200.0, 7200.0])
 def test_clock_step_shifts_all_times_and_nothing_else(by: float) -> None:
-    moved = FULL.moved(by)
+    moved = FULL.shifted(by)
     assert _times(moved) == [time + by for time in _times(FULL)]
-    assert moved.moved(-by) == FULL
+    assert moved.shifted(-by) == FULL
 
 
 def test_example_fills_every_memory_field() -> None:
@@ -78,6 +78,6 @@ def test_example_fills_every_memory_field() -> None:
 
 
 def test_future_date_counts_from_its_first_observation() -> None:
-    assert Memory().since("i", NOW + 7200, NOW) == NOW
-    assert Memory().since("i", NOW - 7200, NOW) == NOW - 7200
-    assert FULL.since("i", NOW - 50, NOW) == NOW - 40
+    assert Memory().event_time("i", NOW + 7200, NOW) == NOW
+    assert Memory().event_time("i", NOW - 7200, NOW) == NOW - 7200
+    assert FULL.event_time("i", NOW - 50, NOW) == NOW - 40

@@ -61,7 +61,7 @@ def test_view_survives_a_json_round_trip() -> None:
 def test_paths_without_a_query_time_are_as_old_as_the_view() -> None:
     view = VaultView(as_of=20.0, paths=PATHS)
     restored = read_view(write_view(view))
-    assert {restored.asked_at(source) for source in PATHS} == {20.0}
+    assert {restored.queried_at(source) for source in PATHS} == {20.0}
     assert Snapshot(restored).oldest == 20.0
 
 

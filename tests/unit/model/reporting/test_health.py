@@ -14,13 +14,18 @@ import pytest
 
 from bridge.errors import SwarmUnreachable
 from bridge.health import endpoint
-from bridge.health.endpoint import answering, ask, ask_view
+from bridge.health.endpoint import query_health, query_vault_snapshot, serving_queries
 from bridge.health.heartbeat import Heartbeat
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.reporting.vitals import STUCK, Health, Vitals, judge
+from bridge.model.reporting.vitals import (
+    STUCK_AFTER_SECONDS,
+    Health,
+    HeartbeatRecord,
+    health_status,
+)
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.sources.kv.source import KvPath
@@ -50,7 +55,7 @@ def _world(*documents: Document | Unreadable) -> World:
 
 
 def _message(heartbeat: Heartbeat) -> str:
-    health = judge(*heartbeat.look())
+    health = health_status(*heartbeat.snapshot())
     assert health.healthy
     return health.message
 
@@ -59,14 +64,14 @@ def test_health_message_names_the_leader_and_the_current_error() -> None:
     clock = _Clock()
     heartbeat = Heartbeat(clock)
     assert _message(heartbeat) == "starts: the first cycle has not ended yet"
-    heartbeat.failed("no engine", 1.0)
+    heartbeat.record_failure("no engine", 1.0)
     assert _message(heartbeat) == "waits: no cycle has run yet: no engine"
-    heartbeat.ended(5.0, "", _world(DENIED))
+    heartbeat.record_cycle(5.0, "", _world(DENIED))
     clock.now += 3
     assert _message(heartbeat) == "leads; last cycle 3 s ago; Vault answers"
-    heartbeat.ended(5.0, "other", None)
+    heartbeat.record_cycle(5.0, "other", None)
     assert _message(heartbeat) == "stands by, the bridge on other leads; last cycle 0 s ago"
-    heartbeat.failed("no engine", 1.0)
+    heartbeat.record_failure("no engine", 1.0)
     assert _message(heartbeat) == "waits: no engine"
 
 
@@ -77,59 +82,64 @@ def test_health_message_names_the_leader_and_the_current_error() -> None:
         (_world(replace(AWAY, everywhere=False)), "Vault cannot be used: connection refused"),
         (_world(DENIED, replace(AWAY, everywhere=False)), "Vault answers"),
         (_world(), "Vault answers"),
-        (_world(NOT_YET, NOT_YET), "the first look at Vault is under way"),
-        (_world(NOT_YET, DENIED), "Vault answers"),
-        (_world(NOT_YET, replace(AWAY, everywhere=False)), "cannot be used: connection refused"),
+        (_world(NOT_READ_YET, NOT_READ_YET), "the first look at Vault is under way"),
+        (_world(NOT_READ_YET, DENIED), "Vault answers"),
+        (
+            _world(NOT_READ_YET, replace(AWAY, everywhere=False)),
+            "cannot be used: connection refused",
+        ),
     ],
 )
 def test_vault_outage_does_not_make_the_bridge_unhealthy(world: World, words: str) -> None:
     heartbeat = Heartbeat(_Clock())
-    heartbeat.ended(5.0, "", world)
+    heartbeat.record_cycle(5.0, "", world)
     assert _message(heartbeat).endswith(words)
 
 
 def test_bridge_is_stuck_without_cycles_or_server_responses() -> None:
     clock = _Clock()
     heartbeat = Heartbeat(clock)
-    heartbeat.ended(60.0, "", _world())
-    clock.now += 60 + STUCK
-    assert judge(*heartbeat.look()).healthy
+    heartbeat.record_cycle(60.0, "", _world())
+    clock.now += 60 + STUCK_AFTER_SECONDS
+    assert health_status(*heartbeat.snapshot()).healthy
     clock.now += 1
-    assert judge(*heartbeat.look()) == Health(
+    assert health_status(*heartbeat.snapshot()) == Health(
         False, "stuck: no sign of life for 241 s, and the next one was due after 60 s"
     )
     answered = clock.now
-    heartbeat.follow(lambda: answered)  # a long cycle, in which a server has just answered
-    assert judge(*heartbeat.look()).healthy
-    clock.now += 60 + STUCK + 1
-    heartbeat.failed(str(SwarmUnreachable("away")), 1.0)
-    assert judge(*heartbeat.look()).healthy
+    heartbeat.track_progress(lambda: answered)  # a long cycle, in which a server has just answered
+    assert health_status(*heartbeat.snapshot()).healthy
+    clock.now += 60 + STUCK_AFTER_SECONDS + 1
+    heartbeat.record_failure(str(SwarmUnreachable("away")), 1.0)
+    assert health_status(*heartbeat.snapshot()).healthy
 
 
 def test_running_bridge_answers_until_it_exits() -> None:
-    vitals = Vitals(at=0.0, pause=1.0, cycles=1, vault="")
-    with answering("unit-answers", lambda: judge(vitals, 1.0)):
+    vitals = HeartbeatRecord(at=0.0, pause=1.0, cycles=1, vault="")
+    with serving_queries("unit-answers", lambda: health_status(vitals, 1.0)):
         for _ in range(2):
-            health = ask("unit-answers")
+            health = query_health("unit-answers")
             assert health == Health(True, "leads; last cycle 1 s ago; Vault answers")
-        with answering("unit-answers", lambda: Health(False, "the second one")):
-            assert ask("unit-answers") == health  # the name belongs to the first one
-    assert ask("unit-answers") == Health(False, "no bridge of the instance unit-answers runs here")
-    with answering("unit-answers", lambda: Health(True, "a new one")):
-        assert ask("unit-answers") == Health(True, "a new one")
+        with serving_queries("unit-answers", lambda: Health(False, "the second one")):
+            assert query_health("unit-answers") == health  # the name belongs to the first one
+    assert query_health("unit-answers") == Health(
+        False, "no bridge of the instance unit-answers runs here"
+    )
+    with serving_queries("unit-answers", lambda: Health(True, "a new one")):
+        assert query_health("unit-answers") == Health(True, "a new one")
 
 
 def test_a_bridge_that_outlives_another_one_answers_in_its_place(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Otherwise a watchdog would restart the bridge that has just taken over."""
-    monkeypatch.setattr(endpoint, "RETRY", 0.01)
+    monkeypatch.setattr(endpoint, "BIND_RETRY_SECONDS", 0.01)
     first = ExitStack()
-    first.enter_context(answering("unit-outlives", lambda: Health(True, "the first one")))
-    with first, answering("unit-outlives", lambda: Health(True, "the second one")):
-        assert ask("unit-outlives") == Health(True, "the first one")
+    first.enter_context(serving_queries("unit-outlives", lambda: Health(True, "the first one")))
+    with first, serving_queries("unit-outlives", lambda: Health(True, "the second one")):
+        assert query_health("unit-outlives") == Health(True, "the first one")
         first.close()
-        eventually(lambda: ask("unit-outlives") == Health(True, "the second one"))
+        eventually(lambda: query_health("unit-outlives") == Health(True, "the second one"))
 
 
 def test_snapshot_request_does_not_block_a_health_check() -> None:
@@ -140,28 +150,28 @@ def test_snapshot_request_does_not_block_a_health_check() -> None:
         released.wait()
         return {"again": list(again)}
 
-    assert ask_view("unit-tells") is None
+    assert query_vault_snapshot("unit-tells") is None
     with (
-        answering("unit-tells", lambda: Health(True, "fine"), send_snapshot),
+        serving_queries("unit-tells", lambda: Health(True, "fine"), send_snapshot),
         ThreadPoolExecutor() as executor,
     ):
-        snapshot = executor.submit(ask_view, "unit-tells", ["one", "two"])
+        snapshot = executor.submit(query_vault_snapshot, "unit-tells", ["one", "two"])
         queried.wait()
-        assert ask("unit-tells") == Health(True, "fine")
+        assert query_health("unit-tells") == Health(True, "fine")
         released.set()
         assert snapshot.result() == {"again": ["one", "two"]}
-    with answering("unit-tells", lambda: Health(True, "fine")):
-        assert ask_view("unit-tells") is None
+    with serving_queries("unit-tells", lambda: Health(True, "fine")):
+        assert query_vault_snapshot("unit-tells") is None
 
 
 def test_malformed_request_gets_no_response() -> None:
-    with answering("unit-odd", lambda: Health(True, "fine")):
+    with serving_queries("unit-odd", lambda: Health(True, "fine")):
         for question in (b"health\n", b"[]\n", b"\xff\n"):
             with closing(socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)) as stranger:
                 stranger.connect("\0vault-bridge-unit-odd")
                 stranger.sendall(question)
                 assert stranger.recv(1) == b""
-        assert ask("unit-odd") == Health(True, "fine")
+        assert query_health("unit-odd") == Health(True, "fine")
 
 
 def test_hung_bridge_is_reported_unhealthy() -> None:
@@ -171,8 +181,8 @@ def test_hung_bridge_is_reported_unhealthy() -> None:
         released.wait()
         return Health(True, "too late")
 
-    with answering("unit-hangs", hang):
-        health = ask("unit-hangs", 0.1)
+    with serving_queries("unit-hangs", hang):
+        health = query_health("unit-hangs", 0.1)
         released.set()
     assert not health.healthy
     assert "gives no answer within 0.1 s" in health.message
@@ -182,10 +192,10 @@ def test_peer_of_another_user_is_neither_trusted_nor_answered(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Another user may have taken the socket's name; the kernel identifies the peer."""
-    with answering("unit-user", lambda: Health(True, "fine")):
-        monkeypatch.setattr(endpoint, "_is_ours", lambda _: False)
-        assert "another user answers" in ask("unit-user").message
-        assert ask_view("unit-user") is None
+    with serving_queries("unit-user", lambda: Health(True, "fine")):
+        monkeypatch.setattr(endpoint, "_is_same_user_or_root", lambda _: False)
+        assert "another user answers" in query_health("unit-user").message
+        assert query_vault_snapshot("unit-user") is None
         with closing(socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)) as stranger:
             stranger.connect("\0vault-bridge-unit-user")
             with suppress(ConnectionError):

@@ -3,11 +3,12 @@
 import pytest
 
 from bridge.model.stored.marks import RollRecord
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.refusals import ContentVerdict
 
 
 @pytest.mark.parametrize(
-    ("reader", "text"), [(Verdict, '{"source":"[]"}'), (RollRecord, '{"at":"","index":1e999}')]
+    ("reader", "text"),
+    [(ContentVerdict, '{"source":"[]"}'), (RollRecord, '{"at":"","index":1e999}')],
 )
 def test_damaged_label_reads_as_none(reader, text):
     assert reader.read(text) is None

@@ -10,7 +10,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Gone, Leased, held_by, lease_labels
+from bridge.model.stored.leased import Gone, Leased, lease_labels, split_content_and_lease
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Unknown
 from bridge.model.versions.labels import labels_of
@@ -34,11 +34,11 @@ def leased_of(secret: DockerSecret) -> tuple[Source, Leased]:
 
 
 def test_a_version_without_a_lease_is_all_content() -> None:
-    assert held_by(FIELDS, None) == (FIELDS, {})
+    assert split_content_and_lease(FIELDS, None) == (FIELDS, {})
 
 
 def test_lease_fields_become_labels_instead_of_content() -> None:
-    content, labels = held_by(FIELDS, LEASE)
+    content, labels = split_content_and_lease(FIELDS, LEASE)
     assert content == {"username": "v-shop", "password": "p"}
     assert labels == {
         **lease_labels(OURS, "hmac", "shop"),
@@ -60,14 +60,14 @@ def test_lease_fields_become_labels_instead_of_content() -> None:
 def test_path_writer_cannot_name_a_foreign_lease(lease_id: str) -> None:
     """The error omits the id (I6), which may be a value that was put into the wrong field."""
     with pytest.raises(ContentRefused) as caught:
-        held_by({**FIELDS, "lease_id": lease_id}, LEASE)
+        split_content_and_lease({**FIELDS, "lease_id": lease_id}, LEASE)
     assert caught.value.reason == Reason.FOREIGN_LEASE
     assert lease_id not in str(caught.value).replace(str(ROLE), "")
 
 
 def test_lease_without_an_accessor_is_refused() -> None:
     with pytest.raises(ContentRefused, match="'accessor' is empty") as caught:
-        held_by({**FIELDS, "accessor": ""}, LEASE)
+        split_content_and_lease({**FIELDS, "accessor": ""}, LEASE)
     assert caught.value.reason == Reason.FIELD_MISSING
 
 
@@ -99,8 +99,8 @@ def test_lease_past_its_expiry_is_looked_up_once_a_second() -> None:
 
 def test_generation_is_plain_only_if_lease_and_token_are_alive() -> None:
     away = Unknown(Reason.VAULT_UNREACHABLE, "no answer")
-    assert seen(life(), custody()).is_plain
-    assert not seen(Gone(), custody()).is_plain
-    assert not seen(life(), away).is_plain
-    assert away.away
-    assert not Unknown(Reason.PERMISSION_DENIED, "403").away
+    assert seen(life(), custody()).lease_and_token_alive
+    assert not seen(Gone(), custody()).lease_and_token_alive
+    assert not seen(life(), away).lease_and_token_alive
+    assert away.is_vault_unavailable
+    assert not Unknown(Reason.PERMISSION_DENIED, "403").is_vault_unavailable

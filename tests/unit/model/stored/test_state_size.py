@@ -4,15 +4,15 @@ import pytest
 
 from bridge.model.stored.requests import (
     PAUSE,
-    WISH,
-    Do,
+    REQUEST_PREFIX,
     OperatorRequest,
     Pause,
+    RequestCommand,
+    read_operator_requests,
     read_pauses,
-    read_wishes,
 )
-from bridge.model.stored.state_size import MAX_BYTES, StateFull, within_limits
-from bridge.model.versions.labels import REFUSED, TROUBLE
+from bridge.model.stored.state_size import MAX_BYTES, StateFull, fit_labels_to_limit
+from bridge.model.versions.labels import REFUSED, REFUSED_WRITE
 
 PAUSED = {PAUSE: Pause("t", "an incident").write()}
 
@@ -22,31 +22,31 @@ def many(prefix, count, value="x" * 1000):
 
 
 def test_refusals_are_stored_as_far_as_they_fit_and_leave_room_for_requests():
-    refusals = many(TROUBLE, 3000)
-    stored = within_limits({}, refusals)
+    refusals = many(REFUSED_WRITE, 3000)
+    stored = fit_labels_to_limit({}, refusals)
     assert 900 < len(stored) < 1000
-    assert within_limits(stored, refusals) == stored  # so no cycle writes again
+    assert fit_labels_to_limit(stored, refusals) == stored  # so no cycle writes again
     with pytest.raises(StateFull):
-        within_limits(stored, stored | many(REFUSED, 2))
-    requested = stored | many(WISH, 200)
-    assert within_limits(stored, requested) == requested
+        fit_labels_to_limit(stored, stored | many(REFUSED, 2))
+    requested = stored | many(REQUEST_PREFIX, 200)
+    assert fit_labels_to_limit(stored, requested) == requested
 
 
 def test_a_full_config_refuses_requests_but_may_shrink():
-    full = many(WISH, 1400)
+    full = many(REQUEST_PREFIX, 1400)
     with pytest.raises(StateFull, match="the limit is 1,300,000"):
-        within_limits(full, many(WISH, 1401))
-    assert within_limits(full, many(WISH, 1399)) == many(WISH, 1399)
-    assert within_limits(full, full | PAUSED) == full | PAUSED
+        fit_labels_to_limit(full, many(REQUEST_PREFIX, 1401))
+    assert fit_labels_to_limit(full, many(REQUEST_PREFIX, 1399)) == many(REQUEST_PREFIX, 1399)
+    assert fit_labels_to_limit(full, full | PAUSED) == full | PAUSED
 
 
 def test_a_pause_makes_room_and_cancels_nothing():
-    queued = OperatorRequest(do=Do.ROTATE, at="t", why="y" * 2000)
-    request = OperatorRequest(do=Do.RETRY, at="t", then=(queued,))
-    full = many(f"{PAUSE}.", 1500, Pause("t", "x" * 1000).write()) | many(TROUBLE, 5)
-    full |= {f"{WISH}db": request.write(), f"{PAUSE}.damaged": "{"}
-    after = within_limits(full, full | PAUSED)
+    queued = OperatorRequest(do=RequestCommand.ROTATE, at="t", why="y" * 2000)
+    request = OperatorRequest(do=RequestCommand.RETRY, at="t", then=(queued,))
+    full = many(f"{PAUSE}.", 1500, Pause("t", "x" * 1000).write()) | many(REFUSED_WRITE, 5)
+    full |= {f"{REQUEST_PREFIX}db": request.write(), f"{PAUSE}.damaged": "{"}
+    after = fit_labels_to_limit(full, full | PAUSED)
     assert sum(len(key + value) for key, value in after.items()) < MAX_BYTES
     assert len(read_pauses(after)) == 1502
     assert read_pauses(after)[""].why == "an incident"
-    assert read_wishes(after)["db"].then[0].do == Do.ROTATE
+    assert read_operator_requests(after)["db"].then[0].do == RequestCommand.ROTATE

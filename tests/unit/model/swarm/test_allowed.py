@@ -12,13 +12,13 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.allowed import Allowance, forbidden_change
 from bridge.model.swarm.service import Reference
 from bridge.model.versions.labels import INSTANCE
-from tests.support.builders import foreign, reference, secret_of, wanted
+from tests.support.builders import reference, secret_of, unmanaged_secret, wanted
 
 V1, V2, OTHER = reference("db_v1"), reference("db_v2"), reference("other", "other")
 BY_HAND, RENAMED = reference("db"), reference("old_v1")
 SECRETS = (
     *(secret_of(1), secret_of(2), secret_of(1, name="old"), secret_of(2, name="old")),
-    *(foreign("db"), foreign("other")),
+    *(unmanaged_secret("db"), unmanaged_secret("other")),
     DockerSecret("id-db_v9", "db_v9", 0, {INSTANCE: "another"}),
 )
 UNMAPPED, MAPPED, AT_DB = (), (FileFields(),), (FileFields(target="db"),)

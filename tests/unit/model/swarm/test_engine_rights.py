@@ -13,9 +13,9 @@ from bridge.errors import BridgeError, NotGranted, SwarmRefused
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.swarm.engine_rights import RIGHTS, Right
+from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
 from bridge.model.versions.names import state_config_name
-from bridge.report.policy.engine import haproxy, table
+from bridge.report.policy.engine import engine_calls_table, haproxy_config
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import FakeEngine
 
@@ -71,7 +71,7 @@ def asked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, list[s
     engine.close()
 
 
-def _granting(request: str) -> list[Right]:
+def _granting(request: str) -> list[EngineRight]:
     method, target = request.split(" ", 1)
     return [r for r in RIGHTS if r.method == method and re.search(r.pattern, target)]
 
@@ -116,14 +116,14 @@ def test_similar_request_matches_no_right(request_: str) -> None:
 
 
 def test_optional_rules_are_commented_out() -> None:
-    rules = [line.strip() for line in haproxy().splitlines() if "http-request allow" in line]
+    rules = [line.strip() for line in haproxy_config().splitlines() if "http-request allow" in line]
     assert len(rules) == len(RIGHTS)
     assert [rule.startswith("#") for rule in rules] == [right.optional for right in RIGHTS]
     assert [right.optional for right in RIGHTS if right.path == "/swarm"] == [True]
 
 
 def test_table_lists_every_right() -> None:
-    assert len(list(table())) == len(RIGHTS) + 2
+    assert len(list(engine_calls_table())) == len(RIGHTS) + 2
 
 
 def test_a_right_that_is_missing_is_named(tmp_path: Path) -> None:

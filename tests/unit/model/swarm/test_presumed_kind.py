@@ -8,22 +8,24 @@ from math import inf
 import pytest
 
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
-from bridge.model.stored.marks import By, Quarantine, RollRecord
-from bridge.model.stored.unconfirmed import Unconfirmed
-from bridge.model.swarm.presumed_kind import unknown_until
-from bridge.model.swarm.service import Presumed
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.stored.unconfirmed import UnconfirmedServices
+from bridge.model.swarm.presumed_kind import kind_unknown_until
+from bridge.model.swarm.service import PresumedKind
 from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 
 API = service_of("api", "db_v2", restart_delay=5.0)
 TIMER = replace(API, restart_delay=600.0)
-SERVER, UNKNOWN = Presumed.SERVER, Presumed.UNKNOWN
+SERVER, UNKNOWN = PresumedKind.SERVER, PresumedKind.UNKNOWN
 
 GOOD = {"vault-bridge.good": timestamp(NOW - 9000)}
-UNCONFIRMED = {**GOOD, "vault-bridge.unconfirmed": Unconfirmed(frozenset({"api"})).write()}
-OF_ANOTHER = {**GOOD, "vault-bridge.unconfirmed": Unconfirmed(frozenset({"web"})).write()}
-SET_ASIDE = {f"vault-bridge.aside.{API.id}": Quarantine(By.FAILURE, timestamp(NOW), "").write()}
+UNCONFIRMED = {**GOOD, "vault-bridge.unconfirmed": UnconfirmedServices(frozenset({"api"})).write()}
+OF_ANOTHER = {**GOOD, "vault-bridge.unconfirmed": UnconfirmedServices(frozenset({"web"})).write()}
+SET_ASIDE = {
+    f"vault-bridge.aside.{API.id}": Quarantine(QuarantineCause.FAILURE, timestamp(NOW), "").write()
+}
 
 
 def record(*, is_open=False, **fields):
@@ -52,7 +54,11 @@ def view(tasks, service=API, v1=GOOD, v2=GOOD):
 
 
 def presumed(swarm, **settings):
-    return with_kinds(swarm, Rollout(**{"guesses_workers": False, **settings})).services[0].presumed
+    return (
+        with_kinds(swarm, Rollout(**{"guesses_workers": False, **settings}))
+        .services[0]
+        .presumed_kind
+    )
 
 
 @pytest.mark.parametrize(
@@ -89,8 +95,8 @@ def test_exits_with_0(tasks, kind):
 )
 def test_two_exits_count_only_on_a_former_version(labels, at_rest, when_leaving):
     swarm = view(slot(20, 20), v2=labels)
-    assert bool(unknown_until(API, swarm)) == at_rest
-    assert bool(unknown_until(API, swarm, is_leaving=True)) == when_leaving
+    assert bool(kind_unknown_until(API, swarm)) == at_rest
+    assert bool(kind_unknown_until(API, swarm, is_leaving=True)) == when_leaving
 
 
 @pytest.mark.parametrize(
@@ -99,7 +105,7 @@ def test_two_exits_count_only_on_a_former_version(labels, at_rest, when_leaving)
 def test_a_long_restart_delay_needs_one_exit(delay, lives, until):
     service = replace(API, restart_delay=delay)
     swarm = view(slot(*lives, service=service), service, v2=record(is_open=True))
-    assert unknown_until(service, swarm) == until
+    assert kind_unknown_until(service, swarm) == until
 
 
 @pytest.mark.parametrize(
@@ -121,10 +127,10 @@ def test_the_doubt_outlasts_the_task_history(v1, v2, kind):
 
 
 def test_only_a_task_that_stays_up_settles_it():
-    assert unknown_until(API, view(slot(up_for=100), v2=UNCONFIRMED)) == NOW + 500
-    assert unknown_until(API, view([], v2=UNCONFIRMED)) == inf
-    assert unknown_until(TIMER, view(slot(up_for=900), TIMER, v2=UNCONFIRMED)) == inf
-    assert unknown_until(API, view(slot(20, 20) + slot(up_for=900, number=2))) == NOW + 594
+    assert kind_unknown_until(API, view(slot(up_for=100), v2=UNCONFIRMED)) == NOW + 500
+    assert kind_unknown_until(API, view([], v2=UNCONFIRMED)) == inf
+    assert kind_unknown_until(TIMER, view(slot(up_for=900), TIMER, v2=UNCONFIRMED)) == inf
+    assert kind_unknown_until(API, view(slot(20, 20) + slot(up_for=900, number=2))) == NOW + 594
 
 
 @pytest.mark.parametrize(
@@ -146,6 +152,6 @@ def test_the_rule_needs_the_key_and_a_spec_that_says_nothing():
     tasks = slot(20, 20)
     assert presumed(view(tasks), guesses_workers=True) is None
     assert presumed(view(tasks), services=(ServiceRule("api", ServiceKind.WORKER),)) is None
-    assert presumed(view(tasks, replace(API, serves=True))) is None
+    assert presumed(view(tasks, replace(API, looks_like_server=True))) is None
     assert presumed(view(tasks, replace(API, runs_once=True))) is None
     assert presumed(view(tasks, replace(API, completed=True))) is None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.configuration.desired import FileFields, Grant, is_granted
-from bridge.model.swarm.file_fields import asks_of, read_ask
+from bridge.model.swarm.file_fields import read_request_label, secret_request_labels
 
 
 def test_only_unreserved_bridge_labels_request_secrets() -> None:
@@ -14,7 +14,7 @@ def test_only_unreserved_bridge_labels_request_secrets() -> None:
         "vault-bridge.woken": "1",  # the bridge's own label, which wakes an updater
         "com.docker.stack.namespace": "shop",
     }
-    assert asks_of(labels) == {"db.password": "target=x"}
+    assert secret_request_labels(labels) == {"db.password": "target=x"}
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_only_unreserved_bridge_labels_request_secrets() -> None:
     ],
 )
 def test_a_value_has_the_fields_of_composes_long_syntax(value: str, fields: FileFields) -> None:
-    assert read_ask(value) == fields
+    assert read_request_label(value) == fields
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_a_value_has_the_fields_of_composes_long_syntax(value: str, fields: File
     ],
 )
 def test_invalid_label_error_does_not_quote_the_value(value: str, wrong: str) -> None:
-    error = read_ask(value)
+    error = read_request_label(value)
     assert isinstance(error, str)
     assert wrong in error
     assert "passwd" not in error

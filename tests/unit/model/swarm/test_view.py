@@ -5,19 +5,19 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.stored.leased import lease_labels
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
-from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
+from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.versions.labels import ROLL
 from tests.support.builders import NOW, secret_of, service_of
 
 SERVICE_LABELS = {
     f"{ROLL}id-gone": RollRecord(before=(), index=9, at="t").write(),
-    aside_label("id-gone"): Quarantine(By.SERVICE, "t", "died").write(),
-    aside_label("id-api"): Quarantine(By.FAILURE, "t", "died").write(),
+    quarantine_label_name("id-gone"): Quarantine(QuarantineCause.SERVICE, "t", "died").write(),
+    quarantine_label_name("id-api"): Quarantine(QuarantineCause.FAILURE, "t", "died").write(),
 }
 
 
-def view_of(*unread: Unread, unclear: frozenset[str] = frozenset()) -> SwarmView:
+def view_of(*unread: UnparsedObject, unclear: frozenset[str] = frozenset()) -> SwarmView:
     """Return a view with one service, and a version that has labels for two services."""
     return SwarmView(
         as_of=NOW,
@@ -30,7 +30,7 @@ def view_of(*unread: Unread, unclear: frozenset[str] = frozenset()) -> SwarmView
 
 
 def test_labels_of_a_removed_service_are_ignored() -> None:
-    (version,) = view_of().mirrors
+    (version,) = view_of().versions
     assert version.records == {}
     assert version.asides.keys() == {"id-api"}
 
@@ -41,17 +41,20 @@ def test_view_repr_contains_no_lease_id_or_accessor() -> None:
     view = SwarmView(
         as_of=NOW, secrets=(secret_of(1, labels=labels),), services=(service_of("api"),), tasks=()
     )
-    for shown in (repr(view), repr(view.secrets), repr(view.mirrors)):
+    for shown in (repr(view), repr(view.secrets), repr(view.versions)):
         assert "lease-1" not in shown
         assert "accessor-1" not in shown
 
 
 @pytest.mark.parametrize(
     "view",
-    [view_of(Unread("service", "", "", error="KeyError")), view_of(unclear=frozenset({"id-gone"}))],
+    [
+        view_of(UnparsedObject("service", "", "", error="KeyError")),
+        view_of(unclear=frozenset({"id-gone"})),
+    ],
     ids=["not understood", "only its id"],
 )
 def test_unreadable_service_is_not_treated_as_removed(view: SwarmView) -> None:
-    (version,) = view.mirrors
+    (version,) = view.versions
     assert version.records.keys() == {"id-gone"}
     assert version.asides.keys() == {"id-api", "id-gone"}

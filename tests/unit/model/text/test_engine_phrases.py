@@ -2,8 +2,8 @@
 
 import pytest
 
-from bridge.decide.services.progress import NO_ERROR
-from bridge.model.text.engine_phrases import cause_of_failure, in_plain_words
+from bridge.decide.services.progress import CLEAN_EXIT_MESSAGE
+from bridge.model.text.engine_phrases import cause_of_failure, translate_engine_phrases
 from bridge.model.text.masking import mask_stored_text
 
 EARLY = "due to failure or early termination of task mo9y2"
@@ -46,15 +46,15 @@ def test_cause_of_a_stored_failure(why, cause):
 
 
 def test_a_marks_advice_ends_the_message_once():
-    error = f"a task reported: {NO_ERROR}"
+    error = f"a task reported: {CLEAN_EXIT_MESSAGE}"
     cause = cause_of_failure(f"{BACK}; {error}; the service fails on db_v1 too; {error}")
-    message = in_plain_words(f"v2 failed: {cause}. A rollback is due.")
+    message = translate_engine_phrases(f"v2 failed: {cause}. A rollback is due.")
     facts, advice = message.split(" A rollback is due. ")
     assert facts == "v2 failed: a task exited with code 0. The service fails on db_v1 too."
     assert advice.count("`kind: worker`") == 1
-    assert in_plain_words(message) == message
+    assert translate_engine_phrases(message) == message
 
 
 @pytest.mark.parametrize("text", ["connect() hangs", "see (update_config.order)", "bad ()"])
 def test_other_text_stays(text):
-    assert in_plain_words(text) == text
+    assert translate_engine_phrases(text) == text

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import Blocked, By, Quarantine, masked_marks
-from bridge.model.stored.verdicts import Refusal
+from bridge.model.stored.marks import BlockedRollout, Quarantine, QuarantineCause, masked_marks
+from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.service import START_FAILED
 from bridge.model.text.masking import (
     mask_database_text,
@@ -139,12 +139,16 @@ def test_value_that_was_sent_is_masked_also_in_pieces(value: str, text: str, mas
 def test_labels_of_an_earlier_release_are_read_masked() -> None:
     why = f"Swarm rolled the service back ({RAW}): see the tasks"
     labels = {
-        "vault-bridge.blocked.s": Blocked(reason=Reason.CANNOT_START, why=why, at=AT).write(),
-        "vault-bridge.aside.s": Quarantine(By.SUSPECT, AT, why, tried=True).write(),
-        "vault-bridge.aside": Quarantine(By.OPERATOR, AT, "an operator rolled back").write(),
+        "vault-bridge.blocked.s": BlockedRollout(
+            reason=Reason.CANNOT_START, why=why, at=AT
+        ).write(),
+        "vault-bridge.aside.s": Quarantine(QuarantineCause.SUSPECT, AT, why, tried=True).write(),
+        "vault-bridge.aside": Quarantine(
+            QuarantineCause.OPERATOR, AT, "an operator rolled back"
+        ).write(),
         "vault-bridge.aside.damaged": "{",
     }
-    block = Blocked.read(labels["vault-bridge.blocked.s"])
+    block = BlockedRollout.read(labels["vault-bridge.blocked.s"])
     quarantine = Quarantine.read(labels["vault-bridge.aside.s"])
     assert block
     assert "Hunter" not in block.why + quarantine.why
@@ -159,8 +163,10 @@ def test_labels_of_an_earlier_release_are_read_masked() -> None:
 
 def test_refusal_of_an_earlier_release_is_read_masked_and_equals_its_label() -> None:
     message = 'ERROR: column "Hunter" does not exist (SQLSTATE 42703)'
-    refusal = Refusal.read(json.dumps({"reason": "VaultRefused", "message": message, "at": AT}))
+    refusal = RefusedWrite.read(
+        json.dumps({"reason": "VaultRefused", "message": message, "at": AT})
+    )
     assert refusal
     assert "Hunter" not in refusal.text
-    assert refusal == Refusal(Reason.VAULT_REFUSED, message, AT)
-    assert refusal == Refusal.read(refusal.write())
+    assert refusal == RefusedWrite(Reason.VAULT_REFUSED, message, AT)
+    assert refusal == RefusedWrite.read(refusal.write())

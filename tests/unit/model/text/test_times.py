@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.model.text.times import instant, moment, timestamp
+from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 
 _SECOND = 1_000_000_000
 
@@ -23,7 +23,7 @@ _SECOND = 1_000_000_000
     ],
 )
 def test_a_time_is_read_to_the_nanosecond(text: str, after: int) -> None:
-    assert instant(text) - instant("2026-11-01T00:00:00Z") == after
+    assert parse_nanoseconds(text) - parse_nanoseconds("2026-11-01T00:00:00Z") == after
 
 
 @pytest.mark.parametrize(
@@ -32,10 +32,10 @@ def test_a_time_is_read_to_the_nanosecond(text: str, after: int) -> None:
 )
 def test_invalid_time_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r"."):
-        instant(text)
-    assert moment(text, 7.0) == 7.0
+        parse_nanoseconds(text)
+    assert parse_seconds(text, 7.0) == 7.0
 
 
 @given(st.integers(0, 10**10))
 def test_timestamp_round_trips_to_the_second(seconds: int) -> None:
-    assert instant(timestamp(seconds + 0.75)) == seconds * _SECOND
+    assert parse_nanoseconds(timestamp(seconds + 0.75)) == seconds * _SECOND

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from bridge.model.versions.labels import (
     LAYOUT,
-    Origin,
+    VersionOrigin,
     labels_by_service,
     labels_of,
     origin_of,
@@ -22,7 +22,7 @@ from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kinds import KINDS, kind_of
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
-from tests.support.builders import BORN, created, identity
+from tests.support.builders import PATH_CREATED, created, identity
 
 _TEXT = st.text(min_size=1)
 _SOURCES = st.one_of(
@@ -82,8 +82,10 @@ def test_source_types_with_the_same_name_stay_distinct() -> None:
 
 @given(_SOURCES, st.integers(1, 10**10))
 def test_the_origin_of_a_docker_secret_is_read_back(source: Source, version: int) -> None:
-    original = Identity(source, BORN, version, created(1))
-    assert origin_of(labels_of("default", "db", original)) == Origin("default", "db", original)
+    original = Identity(source, PATH_CREATED, version, created(1))
+    assert origin_of(labels_of("default", "db", original)) == VersionOrigin(
+        "default", "db", original
+    )
 
 
 @pytest.mark.parametrize("name", sorted(labels_of("default", "db", identity(1)).keys() - {LAYOUT}))

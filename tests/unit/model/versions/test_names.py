@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.model.versions.names import MAX_NAME, is_valid_name, names_of
+from bridge.model.versions.names import MAX_NAME, candidate_docker_names, is_valid_name
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import identity
@@ -26,7 +26,7 @@ def test_name_length_leaves_room_for_version_and_suffix() -> None:
 @given(st.integers(1, MAX_NAME), st.integers(1, 10**10 - 1))
 def test_every_version_gets_valid_docker_names(length: int, version: int) -> None:
     """Docker allows 64 characters, so a ten-digit version may leave no room for a suffix."""
-    names = names_of("n" * length, replace(_FIRST, version=version))
+    names = candidate_docker_names("n" * length, replace(_FIRST, version=version))
     assert names[0] == f"{'n' * length}_v{version}"
     assert len(set(names)) == len(names)
     assert all(_DOCKER_NAME.fullmatch(name) for name in names)
@@ -46,15 +46,17 @@ def test_every_version_gets_valid_docker_names(length: int, version: int) -> Non
 )
 def test_suffix_is_stable_and_differs_between_identities(other: Identity) -> None:
     """I12."""
-    assert names_of("db", other)[0] == names_of("db", _FIRST)[0]
-    assert not set(names_of("db", other)[1:]) & set(names_of("db", _FIRST)[1:])
-    assert names_of("db", other) == names_of("db", replace(other))
+    assert candidate_docker_names("db", other)[0] == candidate_docker_names("db", _FIRST)[0]
+    assert not set(candidate_docker_names("db", other)[1:]) & set(
+        candidate_docker_names("db", _FIRST)[1:]
+    )
+    assert candidate_docker_names("db", other) == candidate_docker_names("db", replace(other))
 
 
 def test_each_copy_of_a_version_gets_different_names() -> None:
     """Copies have a suffix even if the plain name is free, and no name if a suffix does not fit."""
-    copies = [names_of("db", _FIRST, remade) for remade in range(3)]
+    copies = [candidate_docker_names("db", _FIRST, remade) for remade in range(3)]
     assert len({name for names in copies for name in names}) == sum(map(len, copies))
     plain = copies[0][0]
     assert all(name.startswith(f"{plain}_") for names in copies[1:] for name in names)
-    assert names_of("n" * 52, replace(_FIRST, version=10**10 - 1), 1) == ()
+    assert candidate_docker_names("n" * 52, replace(_FIRST, version=10**10 - 1), 1) == ()

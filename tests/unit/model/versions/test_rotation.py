@@ -7,15 +7,15 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.names import rotation_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.names import rotation_name
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.report.log.schema import log_schema
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import identity, secret_of
 
 
 def test_name_has_secret_and_version_and_fits_the_published_schema() -> None:
-    name = rotation_of("default", "shop_db", identity(7))
+    name = rotation_name("default", "shop_db", identity(7))
     assert name.startswith("shop_db@7-")
     assert len(name) == len("shop_db@7-") + 4
     assert log_schema()["properties"]["rotation"]["pattern"] == "^.+@[0-9]+-[a-z2-7]{4}$"
@@ -24,7 +24,7 @@ def test_name_has_secret_and_version_and_fits_the_published_schema() -> None:
 def test_secret_version_has_the_name_of_its_rotation() -> None:
     version = SecretVersion.read(secret_of(3))
     assert version
-    assert version.rotation == rotation_of("default", "db", identity(3))
+    assert version.rotation == rotation_name("default", "db", identity(3))
 
 
 @pytest.mark.parametrize(
@@ -40,11 +40,11 @@ def test_secret_version_has_the_name_of_its_rotation() -> None:
 def test_same_number_in_another_instance_or_source_has_another_name(
     instance: str, other: Identity
 ) -> None:
-    assert rotation_of(instance, "db", other) != rotation_of("default", "db", identity(7))
+    assert rotation_name(instance, "db", other) != rotation_name("default", "db", identity(7))
 
 
 def test_generation_has_its_name_before_it_is_issued() -> None:
     role = DatabaseRole("", "database", "db")
-    before = Identity(role, ONE_LIFE, 2, ONE_LIFE)
-    after = Identity(role, ONE_LIFE, 2, "2026-11-21T00:00:00Z")
-    assert rotation_of("default", "db", before) == rotation_of("default", "db", after)
+    before = Identity(role, ROLE_PATH_CREATED, 2, ROLE_PATH_CREATED)
+    after = Identity(role, ROLE_PATH_CREATED, 2, "2026-11-21T00:00:00Z")
+    assert rotation_name("default", "db", before) == rotation_name("default", "db", after)

@@ -10,14 +10,19 @@ import pytest
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.stored.since import Since
-from bridge.model.swarm.service import LATELY
+from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import GOOD, SINCE
+from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import MOST_SECRETS, MOST_SERVICES, RECENT, WHOLE
-from bridge.observe.swarm.read import look_at_swarm
-from bridge.observe.swarm.watcher import SwarmWatch
+from bridge.observe.swarm.cache import (
+    FULL_READ_INTERVAL,
+    MAX_SECRETS_READ_BY_ID,
+    MAX_SERVICES_READ_BY_ID,
+    RECENT,
+)
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.observe.swarm.watcher import SwarmWatcher
 from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
 from tests.support.builders import created, secret_of
@@ -37,7 +42,7 @@ class _Scene:
         self.api = self.swarm.deploy("api", 2, "pause", secrets=[reference(self.secret, 1)])
         self.web = self.swarm.deploy("web", 1, "pause")
         clock = TwoClocks(self.clock, self.clock)
-        self.watch = SwarmWatch(cast("Swarm", self.swarm), instance, clock)
+        self.watch = SwarmWatcher(cast("Swarm", self.swarm), instance, clock)
         self.watch.cache.opened()
         self.read()
 
@@ -47,7 +52,7 @@ class _Scene:
 
     def deliver_events(self) -> None:
         """Deliver all events so far to the cache."""
-        for event in self.swarm.happened():
+        for event in self.swarm.take_events():
             self.watch.cache.heard(event)
 
     def read(self, *, deliver: bool = True) -> SwarmView:
@@ -55,10 +60,10 @@ class _Scene:
         if deliver:
             self.deliver_events()
         del self.swarm.asked[:]
-        return self.watch.look()
+        return self.watch.read_changes()
 
     def truth(self) -> SwarmView:
-        return look_at_swarm(cast("Swarm", self.swarm), "default", self.clock())
+        return read_swarm_view(cast("Swarm", self.swarm), "default", self.clock())
 
 
 def reference(secret_id: str, version: int) -> Json:
@@ -90,7 +95,7 @@ def _same(view: SwarmView, truth: SwarmView) -> bool:
 def test_idle_swarm_causes_no_requests(scene: _Scene) -> None:
     before = scene.read()
     assert scene.swarm.asked == []
-    scene.clock.now += WHOLE / 2
+    scene.clock.now += FULL_READ_INTERVAL / 2
     assert scene.read() == before
     assert scene.swarm.asked == []
     assert not scene.watch.is_whole
@@ -185,7 +190,7 @@ def test_events_during_a_read_count_for_the_next_one(scene: _Scene) -> None:
         lambda s: s.watch.cache.opened(),
         lambda s: s.watch.cache.heard({"Type": "plugin"}),
         lambda s: s.watch.cache.heard(cast("Any", ["no event"])),
-        lambda s: s.watch.cache.forget(),
+        lambda s: s.watch.cache.invalidate_all(),
         lambda s: s.swarm.node_down("n1"),
         lambda s: s.swarm.remove_service(s.web),
     ],
@@ -215,8 +220,8 @@ def test_every_read_is_full_without_an_event_stream(scene: _Scene) -> None:
 def test_periodic_full_read_makes_up_for_a_lost_event(scene: _Scene) -> None:
     """The engine may lose events when the managers elect another leader."""
     scene.swarm.edit(scene.api, lambda spec: spec.update(Labels={"a": "b"}))
-    scene.swarm.happened()
-    scene.clock.now += WHOLE - 1
+    scene.swarm.take_events()
+    scene.clock.now += FULL_READ_INTERVAL - 1
     scene.read(deliver=False)
     assert scene.swarm.asked == []
     scene.clock.now += 1
@@ -290,11 +295,11 @@ def test_proxy_that_refuses_single_objects_is_tried_only_once(
 
 
 def test_many_changes_force_a_full_read(scene: _Scene) -> None:
-    for version in range(2, 2 + MOST_SECRETS):
+    for version in range(2, 2 + MAX_SECRETS_READ_BY_ID):
         scene.mirror(version)
     scene.read()
     assert set(scene.swarm.asked) == {"secret"}
-    for version in range(100, 101 + MOST_SECRETS):
+    for version in range(100, 101 + MAX_SECRETS_READ_BY_ID):
         scene.mirror(version)
     view = scene.read()
     assert scene.swarm.asked == EVERYTHING
@@ -329,22 +334,22 @@ def test_standby_does_not_accumulate_events(scene: _Scene) -> None:
         event = {"Type": "secret", "Action": "create", "Actor": {"ID": f"s{number}"}}
         scene.watch.cache.heard(event)
     outdated = scene.watch.cache._outdated  # noqa: SLF001
-    assert len(outdated.secrets) <= MOST_SECRETS
+    assert len(outdated.secrets) <= MAX_SECRETS_READ_BY_ID
     scene.read()
     assert scene.swarm.asked == EVERYTHING
 
 
-@pytest.mark.parametrize(("age", "expected"), [(0, ONE_SERVICE), (LATELY, [])])
+@pytest.mark.parametrize(("age", "expected"), [(0, ONE_SERVICE), (RECENT_FAILURE_SECONDS, [])])
 def test_the_tasks_of_a_service_that_was_rotated_lately_are_read_every_few_seconds(
     scene: _Scene, age: float, expected: list[str]
 ) -> None:
     """I16: it may crash on the new value after its bake, and no event says so."""
-    assert scene.watch.cache.due == float("inf")  # a first version replaces nothing
+    assert scene.watch.cache.next_poll_at == float("inf")  # a first version replaces nothing
     second = scene.mirror(2, labels={GOOD: scene.clock.text})
     scene.swarm.deploy("worker", 1, "pause", secrets=[reference(second, 2)])
     scene.clock.now += age
     scene.deliver_events()
-    scene.watch.look_at_all()
+    scene.watch.read_all()
     scene.read()
     assert scene.swarm.asked == []
     scene.clock.now += RECENT
@@ -354,13 +359,13 @@ def test_the_tasks_of_a_service_that_was_rotated_lately_are_read_every_few_secon
 
 def test_a_rotation_is_remembered_after_its_former_version_is_pruned(scene: _Scene) -> None:
     """I16: after a deploy, the previous spec does not show the rotation either."""
-    since = Since(2, created(2), rotated=True).write()
-    second = scene.mirror(2, labels={GOOD: scene.clock.text, SINCE: since})
+    since = ContentOrigin(2, created(2), rotated=True).write()
+    second = scene.mirror(2, labels={GOOD: scene.clock.text, CONTENT_ORIGIN: since})
     scene.swarm.remove_service(scene.api)
     scene.swarm.remove_secret(scene.secret)
     scene.swarm.deploy("worker", 1, "pause", secrets=[reference(second, 2)])
     scene.deliver_events()
-    scene.watch.look_at_all()
+    scene.watch.read_all()
     scene.clock.now += RECENT
     scene.read()
     assert scene.swarm.asked == ONE_SERVICE
@@ -384,7 +389,7 @@ def test_a_read_before_a_write_is_a_full_one_if_a_node_has_gone_unheard(scene: _
 def test_a_spec_with_an_unheard_of_secret_causes_a_full_read(scene: _Scene) -> None:
     added = scene.mirror(2)
     _point(scene, scene.api, added)
-    assert added in scene.watch.read_again({scene.api}).mirror_by_id
+    assert added in scene.watch.read_again({scene.api}).version_by_id
 
 
 def test_a_full_read_is_shared_for_a_few_times_its_duration(scene: _Scene) -> None:
@@ -395,22 +400,22 @@ def test_a_full_read_is_shared_for_a_few_times_its_duration(scene: _Scene) -> No
         return listing()
 
     scene.swarm.secrets = slow_listing
-    scene.watch.look_at_all()
+    scene.watch.read_all()
     scene.clock.now += 0.5
     added = scene.mirror(2)
     scene.deliver_events()
-    assert added in scene.watch.share_full_read().mirror_by_id
+    assert added in scene.watch.recent_or_new_full_read().version_by_id
     assert not scene.watch.is_whole
 
     scene.clock.now += 0.2
-    scene.watch.share_full_read()
+    scene.watch.recent_or_new_full_read()
     assert scene.watch.is_whole
 
 
 def test_a_quarter_of_a_large_swarm_is_read_in_batches(scene: _Scene) -> None:
-    ids = [scene.swarm.deploy(f"idle{n}", 0, "pause") for n in range(5 * MOST_SERVICES)]
+    ids = [scene.swarm.deploy(f"idle{n}", 0, "pause") for n in range(5 * MAX_SERVICES_READ_BY_ID)]
     scene.read()
-    for service_id in ids[: MOST_SERVICES + 1]:
+    for service_id in ids[: MAX_SERVICES_READ_BY_ID + 1]:
         scene.swarm.edit(service_id, lambda spec: spec["Labels"].update(edited="yes"))
     view = scene.read()
     assert scene.swarm.asked == 2 * ONE_SERVICE

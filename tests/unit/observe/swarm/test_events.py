@@ -10,7 +10,7 @@ import pytest
 
 from bridge.errors import SwarmUnreachable
 from bridge.observe.swarm import events as listen
-from bridge.observe.swarm.events import Event, Listener
+from bridge.observe.swarm.events import Event, EventListener
 from bridge.runtime import logs
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.swarm import Swarm
@@ -48,7 +48,7 @@ def _fails(error: Exception) -> Stream:
 def _wakes(events: _Events, is_relevant: Callable[[Event], bool] = lambda _: True) -> bool:
     """Listen until the wakeup is signalled; return whether it was."""
     wakeup = Wakeup()
-    with Listener(lambda: cast("Swarm", events), wakeup, is_relevant).listening():
+    with EventListener(lambda: cast("Swarm", events), wakeup, is_relevant).listening():
         return wakeup.wait(30)
 
 
@@ -102,7 +102,7 @@ def test_follower_is_notified_before_the_wakeup() -> None:
     events = _Events(_stream({}, first), _fails(SwarmUnreachable("away")), _stream({}, second))
     follower, wakeup = _Follower(), Wakeup()
     is_relevant: Callable[[Event], bool] = lambda event: event.get("Type") == "secret"  # noqa: E731
-    with Listener(lambda: cast("Swarm", events), wakeup, is_relevant, follower).listening():
+    with EventListener(lambda: cast("Swarm", events), wakeup, is_relevant, follower).listening():
         assert wakeup.wait(30)
         calls = list(follower.calls)
     expected = ["opened", first, "closed", "closed", "opened", second]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import cast
 
 from bridge.model.text.times import timestamp
-from bridge.observe.swarm.cache import Again
-from bridge.observe.swarm.read import see_again, see_swarm
+from bridge.observe.swarm.cache import ObjectsToRefresh
+from bridge.observe.swarm.read import observe_whole_swarm, refresh_observation
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
 
@@ -16,8 +16,8 @@ def test_a_partial_read_keeps_a_reboot_and_leaves_a_new_exit_to_a_full_read(monk
     fake = FakeSwarm(clock)
     swarm = cast("Swarm", fake)
     service = fake.deploy("api", 1, "pause")
-    refresh = Again(services=frozenset([service]))
-    before = see_swarm(swarm, "default", clock())
+    refresh = ObjectsToRefresh(services=frozenset([service]))
+    before = observe_whole_swarm(swarm, "default", clock())
 
     (task,) = fake.tasks()
     successor = {**task, "ID": "next", "CreatedAt": timestamp(clock() + 20)}
@@ -28,8 +28,8 @@ def test_a_partial_read_keeps_a_reboot_and_leaves_a_new_exit_to_a_full_read(monk
         "Timestamp": task["UpdatedAt"],
     }
     monkeypatch.setattr(fake, "tasks", lambda _services=(): [task, successor])
-    assert see_again(swarm, before, refresh, "default") is None
+    assert refresh_observation(swarm, before, refresh, "default") is None
 
-    after = see_swarm(swarm, "default", clock())
-    for observation in (after, see_again(swarm, after, refresh, "default")):
+    after = observe_whole_swarm(swarm, "default", clock())
+    for observation in (after, refresh_observation(swarm, after, refresh, "default")):
         assert [task.rebooted for task in observation.view.tasks] == [True, False]

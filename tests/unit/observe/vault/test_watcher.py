@@ -11,8 +11,8 @@ import pytest
 
 from bridge.errors import Cancelled, VaultUnreachable
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.model.vault.folder import Apart, Unit
-from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.vault.folder import ReadUnit, UnbatchedReason
+from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
@@ -20,7 +20,7 @@ from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import created, desired_of, wanted
 from tests.support.fakes import NoFolders
-from tests.support.processes import PATIENCE
+from tests.support.processes import WAIT_TIMEOUT
 
 COUNT = 6
 PATHS = [KvPath("", "kv", f"p{n}") for n in range(COUNT)]
@@ -29,7 +29,7 @@ PATHS = [KvPath("", "kv", f"p{n}") for n in range(COUNT)]
 class _Vault:
     """Answers each request only once it is let through, from any thread."""
 
-    logins = 1
+    login_count = 1
 
     def __init__(self) -> None:
         self.version = 1
@@ -70,7 +70,7 @@ class _Vault:
         if self.is_urgent:
             self.urgent.append(path)
         error, document = self.error, self.document()
-        assert self.let_through.wait(PATIENCE)
+        assert self.let_through.wait(WAIT_TIMEOUT)
         if error:
             raise error
         return document
@@ -99,11 +99,11 @@ class _Scene:
         self.watcher = VaultWatcher(vault, self.vault.new_session, desired, settings, self.clock)
 
     def go_on(self) -> VaultView:
-        self.watcher.go_on(lambda: False)
+        self.watcher.resume(lambda: False)
         return self.watcher.view()
 
     def wait_for_wakeup(self) -> VaultView:
-        self.wakeups.get(timeout=PATIENCE)
+        self.wakeups.get(timeout=WAIT_TIMEOUT)
         return self.watcher.view()
 
     def wait_until(self, holds: Callable[[VaultView], bool]) -> VaultView:
@@ -134,24 +134,24 @@ def test_first_read_is_awaited_and_complete(scene: _Scene) -> None:
     view = scene.go_on()
     assert {path.path for path in PATHS} == {str(s).rpartition("/")[2] for s in view.paths}
     assert all(isinstance(answer, KvDocument) for answer in view.paths.values())
-    assert scene.watcher.due is None
+    assert scene.watcher.next_due_at is None
 
 
 def test_only_the_read_that_an_update_waits_for_is_urgent(scene: _Scene) -> None:
     scene.go_on()
-    scene.watcher.told(PATIENCE)
+    scene.watcher.vault_snapshot(WAIT_TIMEOUT)
     assert scene.vault.urgent == []
-    scene.watcher.read_again([PATHS[1]], PATIENCE)
-    scene.watcher.told(PATIENCE)
+    scene.watcher.read_again([PATHS[1]], WAIT_TIMEOUT)
+    scene.watcher.vault_snapshot(WAIT_TIMEOUT)
     assert scene.vault.urgent == [PATHS[1]]
 
 
 def test_cycle_continues_during_a_slow_read(scene: _Scene) -> None:
-    """A hanging request blocks no view: unread paths are reported as ``NOT_YET``."""
+    """A hanging request blocks no view: unread paths are reported as ``NOT_READ_YET``."""
     scene.vault.let_through.clear()
     view = scene.go_on()
-    assert set(view.paths.values()) == {NOT_YET}
-    assert set(scene.go_on().paths.values()) == {NOT_YET}  # without another wait
+    assert set(view.paths.values()) == {NOT_READ_YET}
+    assert set(scene.go_on().paths.values()) == {NOT_READ_YET}  # without another wait
     scene.vault.let_through.set()
     scene.wait_for_version(1)
 
@@ -164,19 +164,19 @@ def test_only_changes_wake_the_loop() -> None:
         while not scene.wakeups.empty():
             scene.wakeups.get()
         for _ in range(4 * COUNT):
-            scene.vault.asked.get(timeout=PATIENCE)
+            scene.vault.asked.get(timeout=WAIT_TIMEOUT)
         assert scene.wakeups.empty()
         scene.vault.version = 2
         view = scene.wait_for_version(2)
-        assert all(view.asked_at(path) > first.asked_at(path) for path in PATHS)
+        assert all(view.queried_at(path) > first.queried_at(path) for path in PATHS)
 
 
 def test_awaited_answer_wakes_the_loop_even_if_unchanged(scene: _Scene) -> None:
     scene.go_on()
     scene.wait_for_version(1)
-    before = scene.watcher.view().asked_at(PATHS[2])
-    scene.watcher.want([PATHS[2]], 0.0)
-    scene.wait_until(lambda view: view.asked_at(PATHS[2]) > before)
+    before = scene.watcher.view().queried_at(PATHS[2])
+    scene.watcher.read_within([PATHS[2]], 0.0)
+    scene.wait_until(lambda view: view.queried_at(PATHS[2]) > before)
 
 
 def test_answer_to_a_request_sent_before_forget_is_ignored(scene: _Scene) -> None:
@@ -185,14 +185,14 @@ def test_answer_to_a_request_sent_before_forget_is_ignored(scene: _Scene) -> Non
     while not scene.vault.asked.empty():
         scene.vault.asked.get()
     scene.vault.let_through.clear()
-    scene.watcher.want([PATHS[0]], 0.0)
-    assert scene.vault.asked.get(timeout=PATIENCE) == "p0"
+    scene.watcher.read_within([PATHS[0]], 0.0)
+    assert scene.vault.asked.get(timeout=WAIT_TIMEOUT) == "p0"
     scene.vault.version = 2
     scene.watcher.forget([PATHS[0]])
-    assert scene.watcher.view().paths[PATHS[0]] == NOT_YET
+    assert scene.watcher.view().paths[PATHS[0]] == NOT_READ_YET
     scene.vault.let_through.set()
-    assert scene.vault.asked.get(timeout=PATIENCE) == "p0"
-    view = scene.wait_until(lambda view: view.paths[PATHS[0]] != NOT_YET)
+    assert scene.vault.asked.get(timeout=WAIT_TIMEOUT) == "p0"
+    view = scene.wait_until(lambda view: view.paths[PATHS[0]] != NOT_READ_YET)
     answer = view.paths[PATHS[0]]
     assert isinstance(answer, KvDocument)
     assert answer.current == 2
@@ -202,7 +202,7 @@ def test_outage_covers_all_paths_and_cached_answers_return_afterwards(scene: _Sc
     before = scene.go_on()
     scene.wait_for_version(1)
     scene.vault.error = VaultUnreachable("no answer", everywhere=True)
-    scene.watcher.want([PATHS[3]], 0.0)
+    scene.watcher.read_within([PATHS[3]], 0.0)
     view = scene.wait_until(lambda view: isinstance(view.paths[PATHS[0]], Unreadable))
     assert all(
         isinstance(answer, Unreadable) and answer.everywhere for answer in view.paths.values()
@@ -210,7 +210,7 @@ def test_outage_covers_all_paths_and_cached_answers_return_afterwards(scene: _Sc
     assert view.again is not None
     assert view.again > scene.clock()
     scene.vault.error = None
-    scene.watcher.hurry(0.0)  # as when a lease is about to expire
+    scene.watcher.retry_within(0.0)  # as when a lease is about to expire
     scene.wait_until(lambda view: view.paths == before.paths)
 
 
@@ -220,28 +220,29 @@ def test_nothing_is_polled_while_another_bridge_leads(scene: _Scene) -> None:
     scene.wait_for_version(1)
     while not scene.vault.asked.empty():
         scene.vault.asked.get()
-    scene.watcher.want(PATHS, 0.0)
+    scene.watcher.read_within(PATHS, 0.0)
     with pytest.raises(Empty):
         scene.vault.asked.get(timeout=0.2)
     scene.go_on()
-    assert {scene.vault.asked.get(timeout=PATIENCE) for _ in PATHS} == {p.path for p in PATHS}
+    assert {scene.vault.asked.get(timeout=WAIT_TIMEOUT) for _ in PATHS} == {p.path for p in PATHS}
 
 
 def test_snapshot_for_a_local_command_is_fresh(scene: _Scene) -> None:
     """All paths are read again if that fits into the command's timeout."""
-    assert scene.watcher.told(PATIENCE) is None  # nothing is watched before the first cycle
+    # nothing is watched before the first cycle
+    assert scene.watcher.vault_snapshot(WAIT_TIMEOUT) is None
     scene.go_on()
     scene.wait_for_version(1)
     scene.vault.version = 2
-    view = scene.watcher.told(PATIENCE)
+    view = scene.watcher.vault_snapshot(WAIT_TIMEOUT)
     assert view is not None
     assert _versions(view) == [2] * COUNT
     scene.vault.error = VaultUnreachable("no answer", everywhere=True)
-    view = scene.watcher.told(PATIENCE)
+    view = scene.watcher.vault_snapshot(WAIT_TIMEOUT)
     assert view is not None
     assert all(isinstance(answer, Unreadable) for answer in view.paths.values())
     scene.watcher.pause()
-    assert scene.watcher.told(PATIENCE) is None
+    assert scene.watcher.vault_snapshot(WAIT_TIMEOUT) is None
 
 
 def test_snapshot_of_many_paths_refreshes_only_the_requested_ones() -> None:
@@ -251,10 +252,10 @@ def test_snapshot_of_many_paths_refreshes_only_the_requested_ones() -> None:
         scene.wait_for_version(1)
         scene.vault.version = 2
         short = 0.5 * COUNT / 100.0
-        view = scene.watcher.told(short)
+        view = scene.watcher.vault_snapshot(short)
         assert view is not None
         assert _versions(view) == [1] * COUNT
-        while _versions(view := scene.watcher.told(short, [PATHS[3]]))[3] == 1:
+        while _versions(view := scene.watcher.vault_snapshot(short, [PATHS[3]]))[3] == 1:
             pass
         assert _versions(view) == [1, 1, 1, 2, 1, 1]
 
@@ -267,11 +268,11 @@ def _versions(view: VaultView | None) -> list[int]:
 def test_a_thread_goes_on_after_an_unexpected_error(scene: _Scene) -> None:
     scene.go_on()
     scene.vault.error = RuntimeError("a mistake of ours")
-    scene.watcher.want(PATHS, 0.0)
+    scene.watcher.read_within(PATHS, 0.0)
     for _ in range(2 * COUNT):
-        scene.vault.asked.get(timeout=PATIENCE)
+        scene.vault.asked.get(timeout=WAIT_TIMEOUT)
     scene.vault.error, scene.vault.version = None, 3
-    scene.watcher.want(PATHS, 0.0)
+    scene.watcher.read_within(PATHS, 0.0)
     scene.wait_for_version(3)
 
 
@@ -283,7 +284,7 @@ def test_threads_exit_with_the_block() -> None:
         threads = set(threading.enumerate()) - before
         assert len(threads) == 4
     for thread in threads:
-        thread.join(PATIENCE)
+        thread.join(WAIT_TIMEOUT)
         assert not thread.is_alive()
     assert scene.vault.sessions == 4
 
@@ -292,11 +293,11 @@ def test_without_threads_it_catches_up_in_place() -> None:
     scene = _Scene()
     view = scene.go_on()
     assert all(isinstance(answer, KvDocument) for answer in view.paths.values())
-    due = scene.watcher.due
+    due = scene.watcher.next_due_at
     assert due is not None
     assert due > scene.clock.boot()
     scene.vault.error = Cancelled("it was asked to stop")
-    scene.watcher.want(PATHS, 0.0)
+    scene.watcher.read_within(PATHS, 0.0)
     with pytest.raises(Cancelled):
         scene.go_on()
 
@@ -311,7 +312,7 @@ def test_a_wall_clock_that_was_set_moves_all_views() -> None:
     watcher._clock = clock  # noqa: SLF001
     first = watcher.view()
     ahead = 7200.0
-    clock.follow()
+    clock.resynchronize()
     moved = watcher.view()
     assert moved.as_of == pytest.approx(first.as_of + 7200.0)
     assert moved.paths == view.paths
@@ -321,13 +322,13 @@ class _Lists:
     """Lists folders, or returns the reason why it cannot."""
 
     def __init__(self, vault: _Vault) -> None:
-        self.apart: Apart | None = None
+        self.apart: UnbatchedReason | None = None
         self.asked = 0
         self._vault = vault
 
     def documents(
-        self, _unit: Unit, names: Iterable[str], read: Callable[[Any], KvDocument], **_: bool
-    ) -> dict[str, KvDocument] | Apart:
+        self, _unit: ReadUnit, names: Iterable[str], read: Callable[[Any], KvDocument], **_: bool
+    ) -> dict[str, KvDocument] | UnbatchedReason:
         self.asked += 1
         return self.apart or {name: read(self._vault.document()) for name in names}
 
@@ -338,14 +339,14 @@ def test_folder_is_read_in_one_request_until_refused_and_again_after_a_login() -
     view = scene.go_on()
     assert all(isinstance(answer, KvDocument) for answer in view.paths.values())
     assert (lists.asked, scene.vault.asked.qsize()) == (1, 0)
-    lists.apart = Apart.NOT_GRANTED
+    lists.apart = UnbatchedReason.NOT_GRANTED
     for _ in range(2):
         scene.watcher.forget_all()
         view = scene.go_on()
         assert all(isinstance(answer, KvDocument) for answer in view.paths.values())
     assert (lists.asked, scene.vault.asked.qsize()) == (2, 2 * COUNT)
     lists.apart = None
-    scene.vault.logins += 1
+    scene.vault.login_count += 1
     scene.watcher.forget_all()
     scene.go_on()
     assert (lists.asked, scene.vault.asked.qsize()) == (3, 2 * COUNT)
@@ -356,7 +357,7 @@ def test_period_grows_with_the_number_of_requests() -> None:
     lists = scene.vault.lists()
     scene.go_on()
     assert scene.watcher.period == 0.5
-    lists.apart = Apart.NO_ANSWER
+    lists.apart = UnbatchedReason.NO_ANSWER
     scene.watcher.forget_all()
     scene.go_on()
     assert scene.watcher.period == COUNT / 6
@@ -371,10 +372,10 @@ def test_newly_watched_path_is_read_at_once_and_wakes_the_loop() -> None:
         scene.vault.asked.get()
     with scene.watcher.watching(lambda: scene.wakeups.put(None)):
         scene.go_on()
-        assert scene.watcher.follow((PATHS[0], new))
-        assert not scene.watcher.follow((PATHS[0], new))
-        view = scene.wait_until(lambda view: view.paths.get(new) != NOT_YET)
+        assert scene.watcher.set_sources((PATHS[0], new))
+        assert not scene.watcher.set_sources((PATHS[0], new))
+        view = scene.wait_until(lambda view: view.paths.get(new) != NOT_READ_YET)
         assert view.paths.keys() == {PATHS[0], new}
         assert scene.vault.asked.get() == "new"
-        assert not scene.watcher.follow((new,))
+        assert not scene.watcher.set_sources((new,))
     assert scene.vault.asked.empty()

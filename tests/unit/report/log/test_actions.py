@@ -12,15 +12,15 @@ from bridge.model.cycle.actions import (
     Action,
     Annotate,
     CreateSecret,
+    CredentialStep,
     RemoveSecret,
-    Tend,
     TendGeneration,
 )
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
-from bridge.model.stored.verdicts import Verdict
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.labels import GOOD
-from bridge.model.versions.names import rotation_of
+from bridge.model.versions.names import rotation_name
 from bridge.report.log.actions import ActionLog
 from bridge.runtime import logs
 from tests.support.builders import identity, wanted
@@ -50,7 +50,7 @@ def _mark(reason: Reason, *labels: str) -> Annotate:
     )
 
 
-def _lease_step(step: Tend, reason: Reason) -> TendGeneration:
+def _lease_step(step: CredentialStep, reason: Reason) -> TendGeneration:
     return TendGeneration(
         secret="db", secret_id="id1", docker_name="db_v1", step=step, reason=reason, why="why"
     )
@@ -59,7 +59,7 @@ def _lease_step(step: Tend, reason: Reason) -> TendGeneration:
 def _line(outcome: Outcome) -> dict[str, Any]:
     stream = StringIO()
     logs.configure(stream)
-    ActionLog(logs.logger(), "default").tell(outcome)
+    ActionLog(logs.logger(), "default").log_action(outcome)
     line: dict[str, Any] = json.loads(stream.getvalue())
     for key in ("timestamp", "instance", "bridge"):  # the process may have a name by now
         line.pop(key, None)
@@ -74,8 +74,8 @@ def _line(outcome: Outcome) -> dict[str, Any]:
         (_mark(Reason.CONVERGED), "converged", "info"),
         (_mark(Reason.ROLL_FAILED), "set_aside", "warning"),
         (REMOVE, "pruned", "info"),
-        (_lease_step(Tend.RETIRE, Reason.RETIRING), "retiring", "info"),
-        (_lease_step(Tend.RELEASE, Reason.LEASE_VANISHED), "custody_revoked", "warning"),
+        (_lease_step(CredentialStep.RETIRE, Reason.RETIRING), "retiring", "info"),
+        (_lease_step(CredentialStep.RELEASE, Reason.LEASE_VANISHED), "custody_revoked", "warning"),
     ],
 )
 def test_completed_action_has_its_event_and_level(action: Action, event: str, level: str) -> None:
@@ -90,7 +90,7 @@ def test_version_that_exists_is_logged_as_already_mirrored() -> None:
         "level": "info",
         "reason": "NewVersion",
         "message": "db_v1 holds the same bytes",
-        "rotation": rotation_of("default", "db", identity(2)),
+        "rotation": rotation_name("default", "db", identity(2)),
         "secret": "db",
         "version": 2,
         "docker_secret": "db_v2",
@@ -106,7 +106,7 @@ def test_uncertain_outcome_is_logged_as_looking_again(result: Result) -> None:
 
 
 def test_a_refusal_has_the_reason_of_the_verdict() -> None:
-    verdict = Verdict(identity(2), "shape", Reason.CONTENT_DIFFERS, "other content")
+    verdict = ContentVerdict(identity(2), "shape", Reason.CONTENT_DIFFERS, "other content")
     line = _line(Outcome(CREATE, Result.REFUSED, "other content", verdict))
     assert (line["event"], line["level"]) == ("refused", "warning")
     assert (line["reason"], line["message"]) == ("ContentDiffers", "other content")

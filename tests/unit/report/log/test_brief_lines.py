@@ -9,7 +9,7 @@ import pytest
 from bridge.model.advice.table import ALIAS
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import EVENTS, Event
-from bridge.report.log.brief_lines import brief
+from bridge.report.log.brief_lines import brief_formatter
 from bridge.report.remedies import remedy
 
 
@@ -56,23 +56,23 @@ TO_DO = remedy(Reason.VERSION_DELETED, "db", kind="kv")
     ids=lambda value: value["event"] if isinstance(value, dict) else "",
 )
 def test_log_line_becomes_a_sentence(line: dict[str, Any], text: str) -> None:
-    assert brief({}, table=False)(line) == text
+    assert brief_formatter({}, table=False)(line) == text
 
 
 def test_repeated_failure_is_printed_once() -> None:
-    write, other = brief({}, table=False), {**HELD, "message": "it is destroyed"}
+    write, other = brief_formatter({}, table=False), {**HELD, "message": "it is destroyed"}
     printed = [bool(write(line)) for line in (HELD, HELD, UNHEALTHY, HELD, other, other, LISTENING)]
     assert printed == [True, False, True, True, True, False, True]
     assert write(LISTENING)  # it concerns no secret, so it is never a repeat
 
 
 def test_events_in_the_final_table_are_not_printed_earlier() -> None:
-    assert brief({}, table=True)(HELD) == ""
-    assert brief({}, table=True)(UNHEALTHY) == ""
-    assert brief({}, table=True)(LISTENING) != ""
+    assert brief_formatter({}, table=True)(HELD) == ""
+    assert brief_formatter({}, table=True)(UNHEALTHY) == ""
+    assert brief_formatter({}, table=True)(LISTENING) != ""
 
 
 def test_a_line_advises_no_key_that_is_set() -> None:
     line = {**HELD, "reason": "ReleaseRolledBack"}
-    assert "`alias: true`" in brief({}, table=False)(line)
-    assert "`alias: true`" not in brief({}, table=False, configured={"db": [ALIAS]})(line)
+    assert "`alias: true`" in brief_formatter({}, table=False)(line)
+    assert "`alias: true`" not in brief_formatter({}, table=False, configured={"db": [ALIAS]})(line)

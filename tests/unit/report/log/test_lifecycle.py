@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bridge.errors import SwarmRefused, SwarmUnreachable
-from bridge.report.log.changes import Lifecycle
+from bridge.report.log.changes import LifecycleLog
 
 
 class _Log:
@@ -26,33 +26,33 @@ class _Log:
 
 def test_errors_of_one_type_are_logged_once() -> None:
     log = _Log()
-    lifecycle = Lifecycle(log)
-    lifecycle.tell_trouble(SwarmUnreachable("no answer"))
-    lifecycle.tell_trouble(SwarmRefused("not a manager"))
+    lifecycle = LifecycleLog(log)
+    lifecycle.log_cycle_error(SwarmUnreachable("no answer"))
+    lifecycle.log_cycle_error(SwarmRefused("not a manager"))
     assert log.take_events() == ["swarm_unreachable"]
-    lifecycle.tell_trouble(KeyError("x"))
-    lifecycle.tell_trouble(KeyError("y"))
+    lifecycle.log_cycle_error(KeyError("x"))
+    lifecycle.log_cycle_error(KeyError("y"))
     assert log.take_events() == ["cycle_failed"]
-    lifecycle.tell_cycle()
-    lifecycle.tell_cycle()
+    lifecycle.record_successful_cycle()
+    lifecycle.record_successful_cycle()
     assert log.take_events() == ["cycles_resumed"]
-    lifecycle.tell_trouble(KeyError("x"))
+    lifecycle.log_cycle_error(KeyError("x"))
     assert log.take_events() == ["cycle_failed"]
 
 
 def test_the_message_of_an_unexpected_error_is_not_logged() -> None:
     """I6: a library may quote a value in it."""
     log = _Log()
-    Lifecycle(log).tell_trouble(ValueError("canary"))
+    LifecycleLog(log).log_cycle_error(ValueError("canary"))
     assert "canary" not in repr(log.lines)
 
 
 def test_leadership_is_logged_if_the_leader_is_known() -> None:
     log = _Log()
-    lifecycle = Lifecycle(log)
-    lifecycle.tell_lead("", leads=True)
-    lifecycle.tell_lead("host", leads=False)
-    lifecycle.tell_lead("", leads=False)  # no leader is known
+    lifecycle = LifecycleLog(log)
+    lifecycle.log_leadership("", leads=True)
+    lifecycle.log_leadership("host", leads=False)
+    lifecycle.log_leadership("", leads=False)  # no leader is known
     assert log.lines == [
         ("leads", {}),
         ("stands_by", {"leader": "host"}),

@@ -12,25 +12,31 @@ import pytest
 from prometheus_client.openmetrics import parser as openmetrics
 from prometheus_client.parser import text_string_to_metric_families
 
-from bridge.decide.status.unchecked import with_unchecked
+from bridge.decide.status.unchecked import with_unchecked_reasons
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.cycle.actions import Annotate, CreateSecret, RollService, Tend, TendGeneration
-from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.actions import (
+    Annotate,
+    CreateSecret,
+    CredentialStep,
+    RollService,
+    TendGeneration,
+)
+from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.reporting.vitals import Vitals
+from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.vault.view import NOT_YET
-from bridge.model.versions.labels import ASIDE, GOOD, REMADE, ROLL, labels_of
-from bridge.model.versions.names import rotation_of
-from bridge.report.http.answers import Known
+from bridge.model.vault.view import NOT_READ_YET
+from bridge.model.versions.labels import GOOD, QUARANTINE, REMADE, ROLL, labels_of
+from bridge.model.versions.names import rotation_name
+from bridge.report.http.answers import BridgeState
 from bridge.report.metrics import exporter
 from bridge.report.metrics.definitions import METRICS
-from bridge.report.metrics.exporter import OUTDATED, Metrics
+from bridge.report.metrics.exporter import LEADER_STALE_SECONDS, Metrics
 from bridge.runtime.clock import boot_clock
 from tests.support.builders import (
     NOW,
@@ -50,7 +56,7 @@ from tests.unit.decide.credentials.certificate_scenes import HOUR, ISSUER, REVOK
 from tests.unit.report.metrics.exporter_settings import SETTINGS
 
 Samples = Mapping[tuple[str, ...], float]
-ME = Holder(
+ME = LeaderLeaseHolder(
     id="i", host="me", process="", configuration="", at="2027-01-01T00:00:00Z", watch_period=12.0
 )
 
@@ -60,11 +66,11 @@ class Bridge:
 
     def __init__(self) -> None:
         self.metrics = Metrics()
-        self.known = Known(
+        self.known = BridgeState(
             now=NOW,
             desired=desired_of("api"),
             settings=SETTINGS,
-            vitals=Vitals(at=boot_clock(), cycles=1),
+            vitals=HeartbeatRecord(at=boot_clock(), cycles=1),
             age=0.0,
             report=None,
             seen=None,
@@ -130,7 +136,7 @@ def test_secret_has_series_until_it_leaves_the_configuration(bridge: Bridge) -> 
 
 def test_unread_path_has_no_oldest_answer(bridge: Bridge) -> None:
     world = world_of(document(1), [secret_of(1)], [API])
-    never = replace(world.vault, as_of=3.0, paths=dict.fromkeys(world.vault.paths, NOT_YET))
+    never = replace(world.vault, as_of=3.0, paths=dict.fromkeys(world.vault.paths, NOT_READ_YET))
     bridge.cycle(desired_of("api"), replace(world, vault=never))
     assert "vault_bridge_vault_oldest_answer_timestamp_seconds" not in bridge.scrape()
 
@@ -210,13 +216,13 @@ def test_rolls_are_counted_and_rotation_lag_is_measured(bridge: Bridge) -> None:
     lags = samples["vault_bridge_secret_lag_seconds"]
     assert lags[("db", "last_task")] - lags[("db", "first_task")] == pytest.approx(5)
 
-    failed = _note(Reason.ROLL_FAILED, {f"{ASIDE}.id-api": "x"})
+    failed = _note(Reason.ROLL_FAILED, {f"{QUARANTINE}.id-api": "x"})
     bridge.cycle(desired, settled, failed, _roll(Reason.GOING_BACK))
     refused = TendGeneration(
         secret="db",
         secret_id="i",
         docker_name="d",
-        step=Tend.RENEW_LEASE,
+        step=CredentialStep.RENEW_LEASE,
         reason=Reason.LEASE_KEPT,
         why="",
     )
@@ -272,7 +278,7 @@ def test_measurements_have_their_rotation_as_exemplar(bridge: Bridge) -> None:
     bridge.known = replace(bridge.known, accept="application/openmetrics-text;version=1.0.0")
     answer = bridge.metrics.page(bridge.known)
     assert answer.content_type.startswith("application/openmetrics-text")
-    rotation = rotation_of("default", "db", identity(2))
+    rotation = rotation_name("default", "db", identity(2))
     parse: Any = openmetrics.text_string_to_metric_families
     samples = [sample for family in parse(answer.body.decode()) for sample in family.samples]
     exemplars = {s.name: s.exemplar.labels for s in samples if s.exemplar}
@@ -304,7 +310,7 @@ def test_a_leader_whose_cycles_fail_is_silent_once_another_may_lead(bridge: Brid
     assert 'secret="db"' in bridge.text()
     assert bridge.scrape()["vault_bridge_swarm_up"] == {(): 0}
     assert bridge.scrape()["vault_bridge_last_cycle_timestamp_seconds"] == {(): NOW + 5}
-    bridge.known = replace(bridge.known, now=NOW + OUTDATED + 1)
+    bridge.known = replace(bridge.known, now=NOW + LEADER_STALE_SECONDS + 1)
     assert 'secret="db"' not in bridge.text()
 
 
@@ -314,10 +320,10 @@ def test_exposed_metrics_match_the_definitions(bridge: Bridge) -> None:
     bridge.cycle(desired, leased_world([generation_secret(1)], services, audit=AuditHead(seq=1)))
     text = bridge.text()
     types = dict(re.findall(r"^# TYPE (vault_bridge_\S+) (\S+)$", text, re.MULTILINE))
-    assert types == {metric.full: metric.kind for metric in METRICS}
+    assert types == {metric.full_name: metric.kind for metric in METRICS}
     helps = dict(re.findall(r"^# HELP (vault_bridge_\S+) (.*)$", text, re.MULTILINE))
-    assert helps == {metric.full: metric.text for metric in METRICS}
-    labels = {metric.full: set(metric.labels) for metric in METRICS}
+    assert helps == {metric.full_name: metric.text for metric in METRICS}
+    labels = {metric.full_name: set(metric.labels) for metric in METRICS}
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
             name = re.sub("_(bucket|count|sum)$", "", sample.name)
@@ -334,7 +340,7 @@ def test_a_scrape_of_a_thousand_secrets_costs_one_rendering_for_each_cycle(
     bridge.cycle(desired_of(secrets=secrets), world)
     first = bridge.text()
     assert first.count("\n") > 5000
-    monkeypatch.setattr(exporter, "states", lambda *_: pytest.fail("it is the same cycle"))
+    monkeypatch.setattr(exporter, "state_metrics", lambda *_: pytest.fail("it is the same cycle"))
     bridge.known = replace(bridge.known, now=NOW + 1)
     assert bridge.text().count("\n") == first.count("\n")
 
@@ -357,7 +363,9 @@ def test_only_a_secret_with_precheck_says_whether_it_is_unchecked(bridge: Bridge
     report = bridge.known.report
     assert report
     assert report.plan
-    report = replace(report, plan=with_unchecked(report.plan, {"db": Unchecked.NO_PASSWORD}))
+    report = replace(
+        report, plan=with_unchecked_reasons(report.plan, {"db": UncheckedCause.NO_PASSWORD})
+    )
     bridge.metrics.observe(report)
     bridge.known = replace(bridge.known, report=report, seen=report)
     assert bridge.scrape()[name] == {("db",): 1}

@@ -11,8 +11,8 @@ from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.report.notifications.problems import facts_of
-from bridge.report.notifications.routing import KNOWS_NOTHING, messages_of
+from bridge.report.notifications.problems import cycle_facts
+from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
 from tests.support.builders import (
     NOW,
     document,
@@ -73,7 +73,7 @@ class Watched:
 
     def __init__(self, receiver: Receiver = EVERYTHING, *, begun: bool = True) -> None:
         self.receiver = receiver
-        self.state = KNOWS_NOTHING
+        self.state = INITIAL_RECEIVER_STATE
         if begun:
             assert self.after(0, FINE) == []
 
@@ -97,5 +97,7 @@ class Watched:
             plan=plan,
             outcomes=tuple(outcomes),
         )
-        messages, self.state = messages_of(self.receiver, self.state, facts_of(report, "default"))
+        messages, self.state = messages_of(
+            self.receiver, self.state, cycle_facts(report, "default")
+        )
         return list(messages)

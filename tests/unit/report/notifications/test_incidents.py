@@ -6,8 +6,8 @@ import pytest
 
 from bridge.model.configuration.notification import Topic
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.reasons import Family, Reason, State
-from tests.support.builders import minted
+from bridge.model.reasons import Reason, ReasonFamily, State
+from tests.support.builders import second_generation_action
 from tests.unit.report.notifications.routing_scenes import (
     EVERYTHING,
     FINE,
@@ -17,15 +17,19 @@ from tests.unit.report.notifications.routing_scenes import (
 )
 
 PAGER = replace(EVERYTHING, events=(Topic.FAILED, Topic.LEASE_DANGER, Topic.RECOVERED))
-LOSS = [Outcome(minted(Reason.LEASE_VANISHED, "the lease of db_v1 is gone"), Result.DONE)]
-REPLACING = replace(FINE, conditions=(condition(state=State.ROLLING, lost=True),))
+LOSS = [
+    Outcome(
+        second_generation_action(Reason.LEASE_VANISHED, "the lease of db_v1 is gone"), Result.DONE
+    )
+]
+REPLACING = replace(FINE, conditions=(condition(state=State.ROLLING, has_lost_credential=True),))
 
 
 def paged(messages):
     return [message.event for message in messages if message.for_pagers]
 
 
-@pytest.mark.parametrize("reason", [r for r in Reason if r.family == Family.LEASE])
+@pytest.mark.parametrize("reason", [r for r in Reason if r.family == ReasonFamily.LEASE])
 def test_a_hold_that_pages_is_closed(reason):
     pager = Watched(PAGER)
     assert paged(pager.after(1, held(reason, "db"))) == [Topic.LEASE_DANGER]
@@ -36,7 +40,9 @@ def test_a_hold_that_pages_is_closed(reason):
 def test_a_vanished_lease_is_closed_once_it_is_replaced(meanwhile):
     pager = Watched(PAGER)
     assert paged(pager.after(1, REPLACING, outcomes=LOSS)) == [Topic.LEASE_DANGER]
-    assert not pager.after(2, replace(FINE, conditions=(condition(state=meanwhile, lost=True),)))
+    assert not pager.after(
+        2, replace(FINE, conditions=(condition(state=meanwhile, has_lost_credential=True),))
+    )
     assert paged(pager.after(3, FINE)) == [Topic.RECOVERED]
     assert not pager.after(4, FINE)
 

@@ -26,7 +26,7 @@ from tests.support.builders import (
     leased,
     leased_world,
     life,
-    minted,
+    second_generation_action,
     secret_of,
     seen,
     service_of,
@@ -259,7 +259,9 @@ def test_overdue_secret_notifies_and_recovers_with_a_rotation() -> None:
 def _good(version: int, secret: str = "db") -> Outcome:
     secret_version = SecretVersion.read(secret_of(version, name=secret))
     assert secret_version
-    action = Annotate.on(secret_version, reason=Reason.CONVERGED, why="", put={GOOD: "now"})
+    action = Annotate.for_version(
+        secret_version, reason=Reason.CONVERGED, why="", put={GOOD: "now"}
+    )
     return Outcome(action, Result.DONE)
 
 
@@ -306,7 +308,7 @@ def test_an_inherited_expiry_does_not_wait_for_held_after() -> None:
 
 def test_vanished_lease_notifies() -> None:
     watched = Watched()
-    action = minted(Reason.LEASE_VANISHED, "the lease of db_v1 is gone")
+    action = second_generation_action(Reason.LEASE_VANISHED, "the lease of db_v1 is gone")
     (message,) = watched.after(1, FINE, outcomes=[Outcome(action, Result.DONE)])
     assert titles([message]) == ["Lease in danger: db (LeaseVanished)"]
     replacing = replace(FINE, conditions=(condition(state=State.ROLLING),))

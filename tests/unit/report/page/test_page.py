@@ -15,21 +15,29 @@ from bridge.model.configuration.desired import Tree
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import NOT_YET
-from bridge.model.versions.labels import ENDED, GOOD, LEASE, ROLE, ROLL, UNUSED, labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
-from bridge.report.http.answers import Known
+from bridge.model.vault.view import NOT_READ_YET
+from bridge.model.versions.labels import (
+    EXPIRED_OR_REVOKED,
+    GOOD,
+    LEASE,
+    ROLE,
+    ROLL,
+    UNUSED,
+    labels_of,
+)
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.report.http.answers import BridgeState
 from bridge.report.page import ALL_DETAILS, page_of, read_query
-from bridge.report.page.render import headers, render, status_page
+from bridge.report.page.render import headers, render_page, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
-from bridge.report.page.rows import link_to
-from bridge.report.page.times import ago, span, until
-from bridge.report.page.view import Fact, PageView, Query, Rotation, Row, Span, Standing, Tone
+from bridge.report.page.rows import vault_ui_url
+from bridge.report.page.times import ago, relative_time, two_unit_duration
+from bridge.report.page.view import Attention, Fact, PageView, Query, Rotation, Row, Severity, Span
 from bridge.report.remedies import read_page, remedy
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
@@ -40,9 +48,9 @@ from tests.support.page_scenes import ACCESSOR_ID, DAY, LEASE_ID, NOW, UI, WRITE
 EVIL = "</style><script>document.title='x'</script><img src=x onerror=alert(1)>\"'`&{{7*7}}"
 
 
-def view_of(scene: Scene | Known, query: str = "") -> PageView:
+def view_of(scene: Scene | BridgeState, query: str = "") -> PageView:
     """Return the view of a scene."""
-    bridge_state = scene if isinstance(scene, Known) else scene.known()
+    bridge_state = scene if isinstance(scene, BridgeState) else scene.bridge_state()
     return page_of(bridge_state, read_query(query))
 
 
@@ -51,14 +59,14 @@ def rows(view: PageView) -> dict[str, Row]:
     return {row.name: row for section in view.sections for row in section.rows}
 
 
-def html(bridge_state: Known) -> str:
+def html(bridge_state: BridgeState) -> str:
     """Return the document."""
     return status_page(bridge_state).body.decode()
 
 
 def summary_of(name: str, view: PageView) -> str:
     """Return the markup of a closed row."""
-    return render(view).partition(f'<summary id="s-{name}">')[2].partition("</summary>")[0]
+    return render_page(view).partition(f'<summary id="s-{name}">')[2].partition("</summary>")[0]
 
 
 def figures(view: PageView) -> list[int]:
@@ -66,7 +74,7 @@ def figures(view: PageView) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", f"{view.headline} {view.detail}")]
 
 
-def conditions(bridge_state: Known, *replacements: Condition) -> Known:
+def conditions(bridge_state: BridgeState, *replacements: Condition) -> BridgeState:
     """Return the bridge's state with these conditions in its plan."""
     assert bridge_state.seen
     assert bridge_state.seen.plan
@@ -94,28 +102,32 @@ def condition(name: str = "db", **changes: Any) -> Condition:
 @pytest.mark.parametrize(
     ("known", "tone", "headline"),
     [
-        (page_scenes.fine().known(), Tone.GOOD, "All 12 secrets are current."),
-        (page_scenes.rolling().known(), Tone.MOVES, "12 of 13 secrets are current."),
-        (page_scenes.failed().known(), Tone.BAD, "12 of 17 secrets are current."),
+        (page_scenes.fine().bridge_state(), Severity.GOOD, "All 12 secrets are current."),
+        (page_scenes.rolling().bridge_state(), Severity.MOVES, "12 of 13 secrets are current."),
+        (page_scenes.failed().bridge_state(), Severity.BAD, "12 of 17 secrets are current."),
         (
-            page_scenes.sealed().known(),
-            Tone.BAD,
+            page_scenes.sealed().bridge_state(),
+            Severity.BAD,
             "Vault cannot be used. Services keep the credentials they have.",
         ),
-        (page_scenes.empty().known(), Tone.WAITS, "No secret is configured."),
-        (page_scenes.starting(), Tone.MOVES, "The bridge starts."),
+        (page_scenes.empty().bridge_state(), Severity.WAITS, "No secret is configured."),
+        (page_scenes.starting(), Severity.MOVES, "The bridge starts."),
         (
             page_scenes.standing_by(),
-            Tone.WAITS,
+            Severity.WAITS,
             "This bridge stands by; the one on manager-2 leads.",
         ),
-        (page_scenes.without_swarm(seen=False), Tone.BAD, "The swarm cannot be seen yet."),
-        (replace(page_scenes.fine().known(), age=1e4), Tone.BAD, "This bridge is stuck."),
-        (page_scenes.unfit(), Tone.BAD, "This bridge is unfit."),
+        (page_scenes.without_swarm(seen=False), Severity.BAD, "The swarm cannot be seen yet."),
+        (
+            replace(page_scenes.fine().bridge_state(), age=1e4),
+            Severity.BAD,
+            "This bridge is stuck.",
+        ),
+        (page_scenes.unfit(), Severity.BAD, "This bridge is unfit."),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_headline_summarizes_each_scene(known: Known, tone: Tone, headline: str) -> None:
+def test_headline_summarizes_each_scene(known: BridgeState, tone: Severity, headline: str) -> None:
     view = view_of(known)
     assert (view.tone, view.headline) == (tone, headline)
 
@@ -130,7 +142,7 @@ def test_the_headline_counts_each_secret_once_as_the_filters_do() -> None:
 
 def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
     view = view_of(page_scenes.without_swarm())
-    assert view.tone == Tone.BAD
+    assert view.tone == Severity.BAD
     assert view.headline == "Not known now. All 12 secrets are current."
     assert view.detail.startswith("That was 3m ago.")
     assert view.facts[0] == Fact("Bridge", "waits")
@@ -140,14 +152,14 @@ def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
 
 
 def test_unread_vault_is_not_shown_as_unreachable() -> None:
-    bridge_state = page_scenes.fine().known()
+    bridge_state = page_scenes.fine().bridge_state()
     assert bridge_state.seen
     assert bridge_state.seen.world
     vault = bridge_state.seen.world.vault
-    vault = replace(vault, as_of=3.0, paths=dict.fromkeys(vault.paths, NOT_YET))
+    vault = replace(vault, as_of=3.0, paths=dict.fromkeys(vault.paths, NOT_READ_YET))
     world = replace(bridge_state.seen.world, vault=vault)
     view = view_of(replace(bridge_state, seen=replace(bridge_state.seen, world=world)))
-    assert (view.tone, view.headline) == (Tone.MOVES, "The first look at Vault is under way.")
+    assert (view.tone, view.headline) == (Severity.MOVES, "The first look at Vault is under way.")
     assert not view.banners
     assert Fact("Vault", "is asked for the first time") in view.facts
 
@@ -159,11 +171,11 @@ ENDS = timestamp(page_scenes.NOW + 22 * 60)
 def test_sealed_vault_is_one_banner_that_no_row_repeats() -> None:
     view = view_of(page_scenes.sealed())
     (banner,) = view.banners
-    assert banner.tone == Tone.BAD
+    assert banner.tone == Severity.BAD
     first = f"No lease is renewed meanwhile: the first, of ledger_db, expires in 22m, at {ENDS}."
     assert banner.text == f"Vault is sealed. {first}"
     assert "`vault.address`" in banner.remedy
-    assert {(row.standing, row.quiet) for row in rows(view).values()} == {(Standing.WAITS, True)}
+    assert {(row.standing, row.quiet) for row in rows(view).values()} == {(Attention.WAITS, True)}
     with_version = {row.name for row in rows(view).values() if row.is_current is not None}
     assert with_version == {
         "shop_db",
@@ -175,7 +187,7 @@ def test_sealed_vault_is_one_banner_that_no_row_repeats() -> None:
 def test_problems_of_the_whole_bridge_are_banners() -> None:
     scene = page_scenes.fine()
     scene.pauses[""] = Pause(timestamp(NOW - DAY), "migration, see CHG-4711")
-    bridge_state = scene.known(refused=("bridge.yaml:3 poll: unknown key",))
+    bridge_state = scene.bridge_state(refused=("bridge.yaml:3 poll: unknown key",))
     assert bridge_state.seen
     bridge_state = replace(
         bridge_state, seen=replace(bridge_state.seen, credential_ends=NOW + 2 * DAY)
@@ -185,7 +197,7 @@ def test_problems_of_the_whole_bridge_are_banners() -> None:
     assert "see CHG-4711" in banners["Paused by an operator"]
     assert "The bridge's own credential expires in 2d" in banners
     assert len(banners) == 3
-    assert [banner.tone for banner in view_of(bridge_state).banners][-1] == Tone.WAITS
+    assert [banner.tone for banner in view_of(bridge_state).banners][-1] == Severity.WAITS
 
 
 # --- rows -----------------------------------------------------------------------------------------
@@ -194,23 +206,23 @@ def test_problems_of_the_whole_bridge_are_banners() -> None:
 def test_each_secret_is_in_the_section_for_its_standing() -> None:
     standings = {name: row.standing for name, row in rows(view_of(page_scenes.failed())).items()}
     not_current = {
-        name: standing for name, standing in standings.items() if standing != Standing.CURRENT
+        name: standing for name, standing in standings.items() if standing != Attention.CURRENT
     }
     assert not_current == {
-        "report_db_password": Standing.NEEDS,
-        "partner_api_key": Standing.NEEDS,
-        "feature_flags_token": Standing.NEEDS,
-        "shop_db_password": Standing.MOVES,
-        "legacy_ftp_password": Standing.WAITS,
+        "report_db_password": Attention.NEEDS,
+        "partner_api_key": Attention.NEEDS,
+        "feature_flags_token": Attention.NEEDS,
+        "shop_db_password": Attention.MOVES,
+        "legacy_ftp_password": Attention.WAITS,
     }
 
 
 def test_overdue_secret_needs_attention() -> None:
     view = view_of(
-        conditions(page_scenes.empty().known(), condition(created=NOW - DAY, overdue=True))
+        conditions(page_scenes.empty().bridge_state(), condition(created=NOW - DAY, overdue=True))
     )
-    assert rows(view)["db"].standing == Standing.NEEDS
-    assert ">overdue<" in render(view)
+    assert rows(view)["db"].standing == Attention.NEEDS
+    assert ">overdue<" in render_page(view)
     assert "#i-overdue" in summary_of("db", view)
     assert "#i-synced" not in summary_of("db", view)
 
@@ -222,12 +234,12 @@ def test_the_worst_secrets_come_first() -> None:
         condition("z_failed", state=State.DEGRADED, reason=Reason.ROLL_FAILED),
         condition("a_failed", state=State.DEGRADED, reason=Reason.ROLL_FAILED),
     )
-    view = view_of(conditions(page_scenes.empty().known(), *mixed))
+    view = view_of(conditions(page_scenes.empty().bridge_state(), *mixed))
     assert list(rows(view)) == ["z_failed", "a_failed", "held", "overdue"]
 
 
 def test_a_row_names_its_services_and_the_worst_first() -> None:
-    bridge_state = page_scenes.fine().known()
+    bridge_state = page_scenes.fine().bridge_state()
     *services, last = rows(view_of(bridge_state))["search_elastic_password"].services
     unhealthy = replace(last, reason=Reason.SERVICE_UNHEALTHY)
     view = view_of(conditions(bridge_state, condition(services=(*services, unhealthy))))
@@ -238,9 +250,9 @@ def test_a_row_names_its_services_and_the_worst_first() -> None:
 
 def test_a_secret_that_is_no_longer_configured_waits() -> None:
     gone = condition("old", state=State.HELD, reason=Reason.UNMAPPED, vault_version=None)
-    view = view_of(conditions(page_scenes.empty().known(), condition(), gone))
+    view = view_of(conditions(page_scenes.empty().bridge_state(), condition(), gone))
     assert figures(view) == [1, 2, 1]
-    assert rows(view)["old"].standing == Standing.WAITS
+    assert rows(view)["old"].standing == Attention.WAITS
 
 
 def test_roll_shows_progress_and_tasks_by_version() -> None:
@@ -289,7 +301,7 @@ def test_a_new_secret_is_not_current_before_all_tasks_have_it(
     ]
     view = view_of(scene)
     row = rows(view)["db"]
-    assert (row.standing, row.running_version) == (Standing.MOVES, running)
+    assert (row.standing, row.running_version) == (Attention.MOVES, running)
     assert row.moved == (moved, len(states))
     assert row.is_current == (moved == len(states))
     assert view.headline == "The secret is rolling."
@@ -337,7 +349,7 @@ def test_details_have_the_released_members_of_services_and_leases() -> None:
 
 
 def _version(
-    source: Any, number: int, created: float, born: str = ONE_LIFE, **labels: str
+    source: Any, number: int, created: float, born: str = ROLE_PATH_CREATED, **labels: str
 ) -> SecretVersion:
     identity = Identity(source, born, number, timestamp(created))
     all_labels = labels_of("default", "db", identity) | labels
@@ -355,7 +367,7 @@ def _rotations(*versions: SecretVersion) -> tuple[Rotation, ...]:
 def test_credentials_overlap_from_issue_until_the_older_is_revoked() -> None:
     role = DatabaseRole("", "database", "shop")
     labels = {ROLE: "shop", LEASE: "a", "vault-bridge.accessor": "b", GOOD: timestamp(NOW)}
-    old = _version(role, 1, NOW - 900, **labels, **{ENDED: timestamp(NOW - 100)})
+    old = _version(role, 1, NOW - 900, **labels, **{EXPIRED_OR_REVOKED: timestamp(NOW - 100)})
     new = _version(role, 2, NOW - 300, **labels)
     assert [rotation.both for rotation in _rotations(new, old)] == [
         Span(NOW - 300, NOW - 100),
@@ -369,12 +381,16 @@ def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> N
     path = KvPath("", "secret", "db")
     record = RollRecord(before=(), index=1, at=timestamp(NOW - 290), done=timestamp(NOW - 200))
     rolled = {f"{ROLL}s": record.write()}
-    old = _version(path, 1, NOW - 900, page_scenes.BORN, **{UNUSED: timestamp(NOW - 150)})
-    good = _version(path, 2, NOW - 300, page_scenes.BORN, **rolled, **{GOOD: timestamp(NOW - 100)})
+    old = _version(path, 1, NOW - 900, page_scenes.PATH_CREATED, **{UNUSED: timestamp(NOW - 150)})
+    good = _version(
+        path, 2, NOW - 300, page_scenes.PATH_CREATED, **rolled, **{GOOD: timestamp(NOW - 100)}
+    )
     assert _rotations(good, old)[0].both == Span(NOW - 290, NOW - 150)
-    mark = Quarantine(By.FAILURE, timestamp(NOW - 180), "it fails").write()
-    failed = _version(path, 2, NOW - 300, page_scenes.BORN, **rolled, **{aside_label("s"): mark})
-    kept = _version(path, 1, NOW - 900, page_scenes.BORN)
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 180), "it fails").write()
+    failed = _version(
+        path, 2, NOW - 300, page_scenes.PATH_CREATED, **rolled, **{quarantine_label_name("s"): mark}
+    )
+    kept = _version(path, 1, NOW - 900, page_scenes.PATH_CREATED)
     (newest, _) = _rotations(failed, kept)
     assert newest.aside
     assert newest.both == Span(NOW - 290, NOW - 180)
@@ -417,7 +433,7 @@ def test_invalid_query_selects_everything() -> None:
 
 
 def test_large_page_has_details_only_for_requested_rows() -> None:
-    bridge_state = page_scenes.many(ALL_DETAILS + 1).known()
+    bridge_state = page_scenes.many(ALL_DETAILS + 1).bridge_state()
     name = bridge_state.desired.secrets[3].name
     by_name = rows(view_of(bridge_state, f"open={name}"))
     assert [row.name for row in by_name.values() if row.details] == [name]
@@ -425,7 +441,7 @@ def test_large_page_has_details_only_for_requested_rows() -> None:
 
 
 def test_page_of_a_thousand_secrets_stays_small() -> None:
-    body = status_page(page_scenes.many().known()).body
+    body = status_page(page_scenes.many().bridge_state()).body
     assert len(body) < 1_200_000
     assert len(gzip.compress(body, 6)) < 100_000
 
@@ -434,7 +450,7 @@ def test_page_of_a_thousand_secrets_stays_small() -> None:
 
 
 def test_outside_text_is_escaped() -> None:
-    bridge_state = page_scenes.failed().known()
+    bridge_state = page_scenes.failed().bridge_state()
     assert bridge_state.seen
     assert bridge_state.seen.plan
     first = bridge_state.seen.plan.conditions[0]
@@ -459,7 +475,7 @@ def test_neither_lease_ids_nor_accessors_are_shown() -> None:
     labels = [value for secret in scene.docker for value in secret.labels.values()]
     assert any(LEASE_ID in value for value in labels)
     assert any(ACCESSOR_ID in value for value in labels)
-    text = html(scene.known())
+    text = html(scene.bridge_state())
     assert "v-bridge-shop-x1" in text
     assert LEASE_ID not in text
     assert ACCESSOR_ID not in text
@@ -467,7 +483,9 @@ def test_neither_lease_ids_nor_accessors_are_shown() -> None:
 
 @pytest.mark.parametrize("tag", ["style", "script"])
 def test_the_policy_allows_the_pages_own_style_and_script_alone(tag: str) -> None:
-    (content,) = re.findall(rf"<{tag}>(.*?)</{tag}>", html(page_scenes.fine().known()), re.DOTALL)
+    (content,) = re.findall(
+        rf"<{tag}>(.*?)</{tag}>", html(page_scenes.fine().bridge_state()), re.DOTALL
+    )
     digest = base64.b64encode(hashlib.sha256(content.encode()).digest()).decode()
     policy = dict(part.split(" ", 1) for part in headers()["content-security-policy"].split("; "))
     assert policy[f"{tag}-src"] == f"'sha256-{digest}'"
@@ -476,7 +494,7 @@ def test_the_policy_allows_the_pages_own_style_and_script_alone(tag: str) -> Non
 
 
 def test_page_loads_no_external_resource() -> None:
-    text = html(page_scenes.failed().known())
+    text = html(page_scenes.failed().bridge_state())
     assert not re.findall(r"<(?:link|img|script|iframe)[^>]+(?:src|href)=[\"'](?!data:)", text)
     assert not re.findall(
         r"\s(?:style|on\w+)=", re.sub(r"<script>.*?</script>", "", text, flags=re.DOTALL)
@@ -490,7 +508,7 @@ def test_page_loads_no_external_resource() -> None:
 
 
 def test_times_have_their_two_largest_units() -> None:
-    assert [span(s) for s in (0, 59.6, 200, 3600, 90_000, 1e7)] == [
+    assert [two_unit_duration(s) for s in (0, 59.6, 200, 3600, 90_000, 1e7)] == [
         "0s",
         "1m",
         "3m 20s",
@@ -499,20 +517,20 @@ def test_times_have_their_two_largest_units() -> None:
         "115d 17h",
     ]
     assert (ago(0.2), ago(61)) == ("just now", "1m ago")
-    assert (until(61), until(-61)) == ("in 1m 1s", "1m ago")
+    assert (relative_time(61), relative_time(-61)) == ("in 1m 1s", "1m ago")
 
 
 def test_links_lead_to_vaults_own_interface() -> None:
     path = KvPath("team-a/b", "kv/shop", "apps/a?b c")
     assert (
-        link_to(UI, path)
+        vault_ui_url(UI, path)
         == f"{UI}/ui/vault/secrets/kv%2Fshop/show/apps/a%3Fb%20c?namespace=team-a%2Fb"
     )
     role, pair = DatabaseRole("", "database", "shop"), StaticRoles("", "database", ("a", "b"))
-    assert link_to(f"{UI}/vault", role).startswith(f"{UI}/vault/ui/vault/secrets/database/")
-    assert link_to(UI, role) == f"{UI}/ui/vault/secrets/database/show/role/shop?type=dynamic"
-    assert link_to(UI, pair) == f"{UI}/ui/vault/secrets/database/list?tab=role"
-    assert link_to("", path) == ""
+    assert vault_ui_url(f"{UI}/vault", role).startswith(f"{UI}/vault/ui/vault/secrets/database/")
+    assert vault_ui_url(UI, role) == f"{UI}/ui/vault/secrets/database/show/role/shop?type=dynamic"
+    assert vault_ui_url(UI, pair) == f"{UI}/ui/vault/secrets/database/list?tab=role"
+    assert vault_ui_url("", path) == ""
 
 
 def test_a_remedy_names_the_secret_and_the_service() -> None:
@@ -537,10 +555,10 @@ def test_a_current_secret_without_a_service_shows_no_rollout():
 
 
 def test_a_tree_is_not_counted_as_a_secret_during_a_seal():
-    state = page_scenes.sealed().known()
+    state = page_scenes.sealed().bridge_state()
     content, secret = state.desired.secrets[0].content, state.seen.plan.conditions[0]
     tree = Tree(place=KvPrefix("", "kv", "apps"), name="app_{path}", content=content)
     state = replace(state, desired=replace(state.desired, trees=(tree,)))
     of_tree = replace(secret, name=tree.name)
     assert view_of(conditions(state, secret, of_tree)).total == 1
-    assert view_of(conditions(state, of_tree)).tone == Tone.BAD
+    assert view_of(conditions(state, of_tree)).tone == Severity.BAD

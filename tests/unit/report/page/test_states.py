@@ -16,6 +16,6 @@ from tests.support import page_scenes as scenes
     ],
 )
 def test_states_need_no_glossary(scene, phrases):
-    text = re.sub(r"<[^>]*>", "", status_page(scene().known()).body.decode())
+    text = re.sub(r"<[^>]*>", "", status_page(scene().bridge_state()).body.decode())
     assert [phrase for phrase in phrases if phrase not in text] == []
     assert not re.search("Progressing|WaitingForTurn", text)

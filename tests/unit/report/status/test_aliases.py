@@ -10,13 +10,13 @@ from rich.console import Console
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.report.http import probes
-from bridge.report.http.answers import Known
+from bridge.report.http.answers import BridgeState
 from bridge.report.page.render import status_page
-from bridge.report.status.one_secret import print_one
+from bridge.report.status.one_secret import print_secret_details
 from tests.support.page_scenes import NOW, Scene
 
 
-def _bridge_state() -> Known:
+def _bridge_state() -> BridgeState:
     """Return a swarm with an alias that is behind and a hand-made one; `other` has none."""
     scene = Scene()
     scene.kv("db", "api", current=2)
@@ -24,7 +24,7 @@ def _bridge_state() -> Known:
     for name, file, version_id in (("db", "", "id-db_v1"), ("by-hand", "key", None)):
         labels = alias_labels("production", "db", file, version_id)
         scene.docker.append(DockerSecret(f"id-{name}", name, NOW - 60, labels))
-    return scene.known()
+    return scene.bridge_state()
 
 
 def test_the_json_status_has_the_aliases_of_each_secret() -> None:
@@ -44,7 +44,7 @@ def test_the_status_of_one_secret_lists_its_aliases() -> None:
     assert report.plan
     assert report.world
     (condition,) = (candidate for candidate in report.plan.conditions if candidate.name == "db")
-    print_one(condition, report.world.swarm, "production", Console(file=output), NOW)
+    print_secret_details(condition, report.world.swarm, "production", Console(file=output), NOW)
     assert "db holds v1" in output.getvalue()
     assert "by-hand holds no known version" in output.getvalue()
 

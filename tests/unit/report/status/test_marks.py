@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine
-from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
-from bridge.model.stored.verdicts import Verdict
-from bridge.model.versions.labels import ASKED
+from bridge.model.stored.marks import Quarantine, QuarantineCause
+from bridge.model.stored.refusals import ContentVerdict
+from bridge.model.stored.requests import (
+    Approval,
+    FileFieldsRequest,
+    OperatorRequest,
+    Pause,
+    RequestCommand,
+)
+from bridge.model.versions.labels import OPERATOR_REQUEST
 from bridge.report.status.marks import marks_of
-from bridge.report.status.one_secret import one_json
+from bridge.report.status.one_secret import secret_details_json
 from tests.support.builders import (
     desired_of,
     document,
@@ -24,7 +30,9 @@ AT = "2026-11-01T00:00:00Z"
 
 def test_all_pending_requests_are_listed() -> None:
     request = OperatorRequest(
-        do=Do.RETRY, at=AT, then=(OperatorRequest(do=Do.ROTATE, at=AT, to=2, why="it leaked"),)
+        do=RequestCommand.RETRY,
+        at=AT,
+        then=(OperatorRequest(do=RequestCommand.ROTATE, at=AT, to=2, why="it leaked"),),
     )
     swarm = world_of(document(1), wishes={"db": request}).swarm
     assert [str(mark) for mark in marks_of("db", (), swarm)] == [
@@ -34,23 +42,27 @@ def test_all_pending_requests_are_listed() -> None:
 
 
 def test_each_mark_names_operator_request_and_reason() -> None:
-    resumed = {ASKED: OperatorRequest(do=Do.RESUME, at=AT, by="eve@desk").write()}
-    failed = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, AT, "died").write()}
+    resumed = {
+        OPERATOR_REQUEST: OperatorRequest(do=RequestCommand.RESUME, at=AT, by="eve@desk").write()
+    }
+    failed = {"vault-bridge.aside.id-api": Quarantine(QuarantineCause.FAILURE, AT, "died").write()}
     world = world_of(
         document(3),
         [secret_of(1, labels=resumed), secret_of(2, labels=failed)],
         [service_of("api", "db_v1")],
         pauses={"db": Pause(AT, "freeze", "alice@desk")},
         wishes={
-            "db": OperatorRequest(do=Do.ROLLBACK, at=AT, to=1, by="bob@desk", refused="it is gone")
+            "db": OperatorRequest(
+                do=RequestCommand.ROLLBACK, at=AT, to=1, by="bob@desk", refused="it is gone"
+            )
         },
         approvals={"db": Approval(version=2, created="c", at=AT, why="fine", by="carol@desk")},
-        fields={"db": FieldsWish(AT, by="dan@desk")},
-        verdicts={"db": Verdict(identity(3), "", Reason.FIELD_MISSING, "no field password")},
+        fields={"db": FileFieldsRequest(AT, by="dan@desk")},
+        verdicts={"db": ContentVerdict(identity(3), "", Reason.FIELD_MISSING, "no field password")},
     )
     (condition,) = plan_of(desired_of("api"), world).conditions
-    versions = world.swarm.mirrors_of("default", "db")
-    shown = one_json(condition, world.swarm, "default")["marks"]
+    versions = world.swarm.versions_of("default", "db")
+    shown = secret_details_json(condition, world.swarm, "default")["marks"]
     assert shown == [str(mark) for mark in marks_of("db", versions, world.swarm)]
     assert shown == [
         f"Operator alice@desk: pause of this secret ({AT}): freeze",

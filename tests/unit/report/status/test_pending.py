@@ -9,16 +9,16 @@ import pytest
 from bridge.errors import Exit
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import GOOD
-from bridge.model.versions.source import BY_HAND
+from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.report.status.exits import exit_code
-from bridge.report.status.messages import words_of
-from bridge.report.status.pending import with_who_begins
+from bridge.report.status.messages import message_and_step_lines
+from bridge.report.status.pending import with_unstarted_changes
 from tests.support.builders import (
-    BORN,
+    PATH_CREATED,
     desired_of,
     document,
     plan_of,
@@ -28,9 +28,14 @@ from tests.support.builders import (
 )
 from tests.unit.decide.rollout.verdict_scenes import rolled
 
-OLD = secret_of(1, labels={GOOD: BORN})
+OLD = secret_of(1, labels={GOOD: PATH_CREATED})
 QUARANTINED = secret_of(
-    2, labels={aside_label(): Quarantine(By.OPERATOR, BORN, "it leaks").write()}
+    2,
+    labels={
+        quarantine_label_name(): Quarantine(
+            QuarantineCause.OPERATOR, PATH_CREATED, "it leaks"
+        ).write()
+    },
 )
 SERVICES = [service_of(name, "db_v1") for name in ("api", "web")]
 WAITS = "it waits for a bridge, and none runs"
@@ -41,9 +46,9 @@ def _status(
 ) -> tuple[State, str]:
     """Return the state of ``db``, and the text that `status` prints below its table."""
     world = world_of(document(2), secrets, SERVICES)
-    plan = with_who_begins(plan_of(desired_of("api", "web"), world), requests, leader)
+    plan = with_unstarted_changes(plan_of(desired_of("api", "web"), world), requests, leader)
     (condition,) = plan.conditions
-    return condition.state, "\n".join(words_of(condition, holds=plan.holds))
+    return condition.state, "\n".join(message_and_step_lines(condition, holds=plan.holds))
 
 
 @pytest.mark.parametrize(
@@ -66,13 +71,13 @@ def test_a_rollout_that_nobody_will_finish_is_held(names: list[str], update: Upd
     services = [service_of("api", "db_v2", update=update), *SERVICES[1:]]
     plan = plan_of(desired_of(*names), world_of(document(2), [OLD, new], services[: len(names)]))
     assert plan.conditions[0].state == State.ROLLING
-    assert exit_code(with_who_begins(plan, {}, "vm1")) == Exit.DONE
+    assert exit_code(with_unstarted_changes(plan, {}, "vm1")) == Exit.DONE
 
-    shown = with_who_begins(plan, {}, "")
+    shown = with_unstarted_changes(plan, {}, "")
     (condition,) = shown.conditions
     for part in (condition, *condition.services):
         assert (part.state, part.reason) == (State.HELD, Reason.NO_BRIDGE)
-    assert "`vault-bridge sync`" in "".join(words_of(condition, holds=shown.holds))
+    assert "`vault-bridge sync`" in "".join(message_and_step_lines(condition, holds=shown.holds))
     assert exit_code(shown) == Exit.HELD
 
 
@@ -81,19 +86,21 @@ def test_a_deploy_needs_no_bridge_unless_another_service_waits() -> None:
     world = world_of(document(2), [OLD, secret_of(2)], [deployed])
     plan = plan_of(desired_of("api"), world)
     assert plan.conditions[0].reason == Reason.ROLLING
-    assert with_who_begins(plan, {}, "") == plan
+    assert with_unstarted_changes(plan, {}, "") == plan
 
     world = world_of(document(2), [OLD, secret_of(2)], [deployed, SERVICES[1]])
-    (condition,) = with_who_begins(plan_of(desired_of("api", "web"), world), {}, "").conditions
+    (condition,) = with_unstarted_changes(
+        plan_of(desired_of("api", "web"), world), {}, ""
+    ).conditions
     assert [service.reason for service in condition.services] == [Reason.ROLLING, Reason.NO_BRIDGE]
     assert condition.reason == Reason.NO_BRIDGE
 
 
 def test_a_request_that_nobody_carries_out_is_no_success() -> None:
     plan = plan_of(desired_of("api", "web"), world_of(document(1), [OLD], SERVICES))
-    requests = {"db": OperatorRequest(do=Do.RESYNC, at=BORN)}
-    assert exit_code(with_who_begins(plan, requests, "vm1")) == Exit.DONE
-    assert exit_code(with_who_begins(plan, requests, "")) == Exit.HELD
+    requests = {"db": OperatorRequest(do=RequestCommand.RESYNC, at=PATH_CREATED)}
+    assert exit_code(with_unstarted_changes(plan, requests, "vm1")) == Exit.DONE
+    assert exit_code(with_unstarted_changes(plan, requests, "")) == Exit.HELD
 
 
 @pytest.mark.parametrize("leader", ["", "vm1"])
@@ -101,7 +108,9 @@ def test_pending_request_is_shown_and_not_advised_again(leader: str) -> None:
     who = "the bridge on vm1 carries it out" if leader else "no bridge runs: `vault-bridge sync`"
     advice = "`vault-bridge resume db`"
     assert advice in _status([OLD, QUARANTINED], leader)[1]
-    state, text = _status([OLD, QUARANTINED], leader, db=OperatorRequest(do=Do.RESUME, at=BORN))
+    state, text = _status(
+        [OLD, QUARANTINED], leader, db=OperatorRequest(do=RequestCommand.RESUME, at=PATH_CREATED)
+    )
     assert state == State.HELD
     assert text.startswith(f"db: resume is asked for; {who} ({Reason.WISHED})\n")
     assert "it leaks" in text
@@ -110,9 +119,9 @@ def test_pending_request_is_shown_and_not_advised_again(leader: str) -> None:
 
 def test_blocked_request_is_shown_with_the_cause() -> None:
     plan = plan_of(desired_of("api", "web"), world_of(document(1), [OLD], SERVICES))
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at=BORN)}
-    (free,) = with_who_begins(plan, requests, "vm1").conditions
-    (held,) = with_who_begins(plan, requests, "vm1", {"db": "it is paused"}).conditions
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED)}
+    (free,) = with_unstarted_changes(plan, requests, "vm1").conditions
+    (held,) = with_unstarted_changes(plan, requests, "vm1", {"db": "it is paused"}).conditions
     assert (free.state, held.state) == (State.ROLLING, State.HELD)
     assert held.message.endswith("the bridge on vm1 carries it out once it can: it is paused")
 
@@ -120,8 +129,13 @@ def test_blocked_request_is_shown_with_the_cause() -> None:
 @pytest.mark.parametrize(
     ("wish", "to"),
     [
-        (OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1), "v1"),
-        (OperatorRequest(do=Do.ROLLBACK, at=BORN, to=BY_HAND, secret="old-db"), "old-db"),
+        (OperatorRequest(do=RequestCommand.ROLLBACK, at=PATH_CREATED, to=1), "v1"),
+        (
+            OperatorRequest(
+                do=RequestCommand.ROLLBACK, at=PATH_CREATED, to=HAND_MADE_VERSION, secret="old-db"
+            ),
+            "old-db",
+        ),
     ],
 )
 def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
@@ -130,7 +144,7 @@ def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
     plan = plan_of(desired_of("api", "web"), world)
     assert plan.conditions[0].state == State.SYNCED
     plan = replace(plan, conditions=(replace(plan.conditions[0], unused=(1,)),))
-    (condition,) = with_who_begins(plan, {"db": wish}, "").conditions
+    (condition,) = with_unstarted_changes(plan, {"db": wish}, "").conditions
     assert condition.unused == ()
     assert (condition.state, condition.message.partition(";")[0]) == (
         State.HELD,
@@ -139,7 +153,7 @@ def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
 
 
 def test_refused_request_is_not_pending() -> None:
-    refused = OperatorRequest(do=Do.RESUME, at=BORN, refused="it cannot be")
+    refused = OperatorRequest(do=RequestCommand.RESUME, at=PATH_CREATED, refused="it cannot be")
     assert "asked for" not in _status([OLD, QUARANTINED], db=refused)[1]
 
 
@@ -150,18 +164,27 @@ def test_expired_credential_is_named_along_with_the_request() -> None:
     expired = replace(
         plan.conditions[0], state=State.HELD, reason=Reason.LEASE_ENDING, message=message
     )
-    requests = {"db": OperatorRequest(do=Do.ROTATE, at=BORN)}
-    (condition,) = with_who_begins(replace(plan, conditions=(expired,)), requests, "vm1").conditions
+    requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED)}
+    (condition,) = with_unstarted_changes(
+        replace(plan, conditions=(expired,)), requests, "vm1"
+    ).conditions
     assert condition.reason == Reason.LEASE_ENDING
     assert condition.message.startswith(f"{message}. rotate is asked for; ")
 
 
 def test_a_failure_keeps_its_reason_while_a_request_is_pending():
-    failed = secret_of(2, labels={aside_label("id-api"): Quarantine(By.FAILURE, BORN, "x").write()})
+    failed = secret_of(
+        2,
+        labels={
+            quarantine_label_name("id-api"): Quarantine(
+                QuarantineCause.FAILURE, PATH_CREATED, "x"
+            ).write()
+        },
+    )
     plan = plan_of(desired_of("api"), world_of(document(2), [OLD, failed], SERVICES[:1]))
-    retry = {"db": OperatorRequest(do=Do.RETRY, at=BORN)}
-    (condition,) = with_who_begins(plan, retry, "vm1").conditions
+    retry = {"db": OperatorRequest(do=RequestCommand.RETRY, at=PATH_CREATED)}
+    (condition,) = with_unstarted_changes(plan, retry, "vm1").conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
-    text = " ".join(words_of(condition))
+    text = " ".join(message_and_step_lines(condition))
     assert "retry is asked for" in text
     assert "To do" not in text

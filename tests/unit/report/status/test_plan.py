@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from rich.console import Console
 
-from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.configuration.desired import Grant
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.memory import Memory
@@ -15,8 +15,8 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.report.status.plan import plan_json, plan_markdown, print_plan
 from tests.support.builders import (
-    BORN,
     NOW,
+    PATH_CREATED,
     desired_of,
     document,
     plan_of,
@@ -31,11 +31,13 @@ from tests.support.page_scenes import sealed
 def _planned(*services: str, current: int = 2, stack: str = "") -> tuple[Plan, Forecast]:
     swarm_services = [replace(service_of(name, "db_v1"), stack=stack) for name in services]
     world = world_of(
-        document(current), [secret_of(1, labels={"vault-bridge.good": BORN})], swarm_services
+        document(current),
+        [secret_of(1, labels={"vault-bridge.good": PATH_CREATED})],
+        swarm_services,
     )
     desired = desired_of(*services)
     plan = plan_of(desired, world)
-    return plan, foresee(desired, world, plan, Memory(), NOW)
+    return plan, forecast_changes(desired, world, plan, Memory(), NOW)
 
 
 def _text(planned: tuple[Plan, Forecast], width: int = 0, *, verbose: bool = False) -> str:
@@ -68,7 +70,7 @@ def test_requester_is_named_unless_it_is_the_configuration() -> None:
     secrets = [wanted("db", "api"), wanted("key")]
     desired = replace(desired_of(secrets=secrets), discovery=(Grant("api"),))
     plan = plan_of(desired, world)
-    planned = plan, foresee(desired, world, plan, Memory(), NOW)
+    planned = plan, forecast_changes(desired, world, plan, Memory(), NOW)
     assert "  ~ api     add db_v1, add key_v1 (key by label)\n" in _text(planned)
     assert "(db by the configuration, key by label)\n" in _text(planned, verbose=True)
 
@@ -106,11 +108,11 @@ def test_plan_without_changes_is_one_line() -> None:
 
 def test_secrets_with_the_same_cause_are_one_row() -> None:
     """Verbose output still lists each secret."""
-    report = sealed().known().report
+    report = sealed().bridge_state().report
     assert report
     assert report.plan
     assert report.world
-    forecast = foresee(sealed().desired, report.world, report.plan, Memory(), report.at)
+    forecast = forecast_changes(sealed().desired, report.world, report.plan, Memory(), report.at)
     lines = _text((report.plan, forecast)).splitlines()
     assert lines[0].startswith("  ! 12 secrets  VaultUnreachable: Vault is sealed (shop_")
     assert lines[-1] == "Nothing to start now: 12 held."

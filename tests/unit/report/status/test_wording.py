@@ -8,11 +8,11 @@ from rich.console import Console
 
 from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.text.times import timestamp
-from bridge.report.status.messages import words_of
-from bridge.report.status.one_secret import print_one
-from bridge.report.status.table import lease_words, state_of
+from bridge.report.status.messages import message_and_step_lines
+from bridge.report.status.one_secret import print_secret_details
+from bridge.report.status.table import lease_lines, state_cell
 from bridge.report.vault_status.wording import with_cause
 from tests.support.builders import (
     NOW,
@@ -34,8 +34,8 @@ WEB = service_of("web", "db_v1")
 
 
 def after_failure(tasks=None, marked="id-web"):
-    mark = Quarantine(By.FAILURE, timestamp(NOW - 60), WHY).write()
-    secrets = [secret_of(1), secret_of(2, labels={aside_label(marked): mark})]
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 60), WHY).write()
+    secrets = [secret_of(1), secret_of(2, labels={quarantine_label_name(marked): mark})]
     world = world_of(document(2), secrets, [WEB], tasks)
     (condition,) = plan_of(desired_of("web"), world).conditions
     return condition, world.swarm
@@ -45,7 +45,7 @@ def test_a_failure_reads_as_outcome_cause_and_next_step():
     condition, _ = after_failure()
     sentence = "v2 failed on web: its health check failed (exit 137). The service is back on v1."
     assert condition.message == sentence
-    line, to_do = words_of(condition)
+    line, to_do = message_and_step_lines(condition)
     assert line == f"db: {sentence} (RollFailed)"
     assert "`vault-bridge retry db`" in to_do
 
@@ -68,7 +68,7 @@ def test_status_of_one_secret_has_the_engines_text():
     ended = task_of(WEB, "db_v1", number=2, state="failed", desired_state="shutdown", error=error)
     condition, swarm = after_failure(tasks=[task_of(WEB, "db_v1"), ended])
     out = io.StringIO()
-    print_one(condition, swarm, "default", Console(file=out), NOW)
+    print_secret_details(condition, swarm, "default", Console(file=out), NOW)
     assert WHY in out.getvalue()
     assert error in out.getvalue()
 
@@ -77,7 +77,7 @@ def test_an_unhealthy_service_is_not_shown_as_synced():
     service = ServiceCondition(
         name="web", version=1, state=State.SYNCED, reason=Reason.SERVICE_UNHEALTHY
     )
-    assert state_of(service).plain == "Unhealthy"
+    assert state_cell(service).plain == "Unhealthy"
 
 
 def test_a_line_names_one_expiry_and_that_is_the_earliest():
@@ -91,10 +91,10 @@ def test_a_line_names_one_expiry_and_that_is_the_earliest():
         because=f"it expires at {timestamp(NOW + 9 * 3600)}",
     )
     condition = replace(after_failure()[0], leases=(lease,))
-    (line,) = lease_words(condition, NOW)
+    (line,) = lease_lines(condition, NOW)
     assert line.count("expires") == 1
     assert "expires in 10m" in line
-    _, maximum, custody = lease_words(condition, NOW, limits=True)
+    _, maximum, custody = lease_lines(condition, NOW, limits=True)
     assert maximum.endswith("maximum TTL in 9h")
     assert custody.endswith("custody token expires in 10m")
 
@@ -109,7 +109,7 @@ def test_a_retired_lease_asks_for_no_renewal():
         next_at=NOW + 11,
         retiring=True,
     )
-    (line,) = lease_words(replace(after_failure()[0], leases=(lease,)), NOW, limits=True)
+    (line,) = lease_lines(replace(after_failure()[0], leases=(lease,)), NOW, limits=True)
     assert "ends in 11s as planned" in line
     assert "renewed" not in line
 

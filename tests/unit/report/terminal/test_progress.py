@@ -7,12 +7,12 @@ from dataclasses import replace
 from bridge.model.cycle.conditions import LeaseCondition
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import State
-from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, ROLL
 from bridge.report.terminal.live_lines import live_lines, roll_line
-from bridge.report.terminal.progress import LiveProgress, follow, left_over
+from bridge.report.terminal.progress import LiveProgress, unfinished_work_message, updated_progress
 from tests.support.builders import (
     NOW,
     reference,
@@ -23,9 +23,11 @@ from tests.support.builders import (
 from tests.unit.report.terminal.progress_scenes import OLD, UPDATING, cycle, record, rolling
 
 
-def quarantine_label(by: By) -> dict[str, str]:
+def quarantine_label(by: QuarantineCause) -> dict[str, str]:
     """Return the label that quarantines a version for ``api``."""
-    return {aside_label("id-api"): Quarantine(by, timestamp(NOW - 30), "it failed").write()}
+    return {
+        quarantine_label_name("id-api"): Quarantine(by, timestamp(NOW - 30), "it failed").write()
+    }
 
 
 def lines(progress: LiveProgress, width: int = 100, height: int = 30) -> list[str]:
@@ -34,20 +36,23 @@ def lines(progress: LiveProgress, width: int = 100, height: int = 30) -> list[st
 
 
 def test_roll_is_followed_from_start_to_finish() -> None:
-    before = follow(LiveProgress(), cycle((OLD,), [service_of("api", "db_v1")]), "default")
+    before = updated_progress(
+        LiveProgress(), cycle((OLD,), [service_of("api", "db_v1")]), "default"
+    )
     assert (before.rolls, before.ended) == ({}, ())
-    progress = follow(before, rolling(leader="vm2"), "default")
+    progress = updated_progress(before, rolling(leader="vm2"), "default")
     assert lines(progress) == ["~ api       1/2 new, 1 old, 1 failed  1m10s  db_v1 -> v2"]
     assert progress.leader == "vm2"  # the roll is shown whoever leads
 
     api = service_of("api", "db_v2", update=UpdateState.COMPLETED)
     done = secret_of(2, labels={**record(done=True), GOOD: timestamp(NOW)})
-    after = follow(progress, cycle((OLD, done), [api]), "default")
+    after = updated_progress(progress, cycle((OLD, done), [api]), "default")
     (roll,) = after.ended
     assert (after.rolls, lines(after)) == ({}, [""])
     text = " ".join(roll_line(roll, NOW, 5).plain.split())
     assert text == "✓ api 2/2 new, 1 failed 1m10s db_v1 -> v2"
-    assert follow(after, cycle((OLD, done), [api]), "default").ended == ()  # reported only once
+    # reported only once
+    assert updated_progress(after, cycle((OLD, done), [api]), "default").ended == ()
 
 
 def test_retry_does_not_count_earlier_failed_tasks() -> None:
@@ -59,33 +64,33 @@ def test_retry_does_not_count_earlier_failed_tasks() -> None:
         for n, ago in ((1, 100), (2, 60))
     ]
     retried = secret_of(2, labels={f"{ROLL}id-api": roll.write()})
-    progress = follow(LiveProgress(), cycle((OLD, retried), [api], tasks), "default")
+    progress = updated_progress(LiveProgress(), cycle((OLD, retried), [api], tasks), "default")
     assert progress.rolls["api"].failed == 1
 
 
 def test_failed_roll_and_its_rollback_are_one_line() -> None:
-    progress = follow(LiveProgress(), rolling(), "default")
-    failed = secret_of(2, labels=quarantine_label(By.FAILURE))
+    progress = updated_progress(LiveProgress(), rolling(), "default")
+    failed = secret_of(2, labels=quarantine_label(QuarantineCause.FAILURE))
     api = service_of("api", "db_v1", update=UpdateState.UPDATING)
     rolling_back = cycle((secret_of(1, labels=record(back=True)), failed), [api])
-    progress = follow(progress, rolling_back, "default")
+    progress = updated_progress(progress, rolling_back, "default")
     (line,) = lines(progress)
     assert line.startswith("x api")
     assert line.endswith("db_v1 -> v2 (failed, is rolled back)")
     assert progress.ended == ()
     api = service_of("api", "db_v1", update=UpdateState.COMPLETED)
     restored = secret_of(1, labels={**record(done=True), GOOD: timestamp(NOW)})
-    (roll,) = follow(progress, cycle((restored, failed), [api]), "default").ended
+    (roll,) = updated_progress(progress, cycle((restored, failed), [api]), "default").ended
     assert (roll.well, roll.note) == (False, "rolled back")
     # A bridge that was started in between shows the same line.
-    assert lines(follow(LiveProgress(), rolling_back, "default")) == [line]
+    assert lines(updated_progress(LiveProgress(), rolling_back, "default")) == [line]
 
 
 def test_operator_rollback_is_no_failure() -> None:
     api = service_of("api", "db_v1", update=UpdateState.UPDATING)
-    quarantined = secret_of(2, labels=quarantine_label(By.OPERATOR))
+    quarantined = secret_of(2, labels=quarantine_label(QuarantineCause.OPERATOR))
     report = cycle((secret_of(1, labels=record(back=True)), quarantined), [api])
-    (line,) = lines(follow(LiveProgress(), report, "default"))
+    (line,) = lines(updated_progress(LiveProgress(), report, "default"))
     assert line.startswith("~ api")
     assert line.endswith("db_v2 -> v1")
 
@@ -93,52 +98,67 @@ def test_operator_rollback_is_no_failure() -> None:
 def test_failure_on_an_operators_rollback_target_is_no_success() -> None:
     """The failure is the latest mark, so it is the reason for the move to an older version."""
     chosen = {
-        aside_label("id-api"): Quarantine(By.FAILURE, timestamp(NOW - 5), "it failed").write()
+        quarantine_label_name("id-api"): Quarantine(
+            QuarantineCause.FAILURE, timestamp(NOW - 5), "it failed"
+        ).write()
     }
     secrets = (
         secret_of(1, labels=record(back=True)),
         secret_of(2, labels=chosen),
         secret_of(
-            3, labels={aside_label(): Quarantine(By.OPERATOR, timestamp(NOW - 30), "").write()}
+            3,
+            labels={
+                quarantine_label_name(): Quarantine(
+                    QuarantineCause.OPERATOR, timestamp(NOW - 30), ""
+                ).write()
+            },
         ),
     )
     api = service_of("api", "db_v1", update=UpdateState.UPDATING)
-    progress = follow(LiveProgress(), cycle(secrets, [api]), "default")
+    progress = updated_progress(LiveProgress(), cycle(secrets, [api]), "default")
     (line,) = lines(progress)
     assert line.startswith("x api")
     assert line.endswith("db_v1 -> v2 (failed, is rolled back)")
     secrets = (secret_of(1, labels=record(done=True)), *secrets[1:])
     api = service_of("api", "db_v1", update=UpdateState.COMPLETED)
-    assert [roll.well for roll in follow(progress, cycle(secrets, [api]), "default").ended] == [
-        False
-    ]
+    assert [
+        roll.well for roll in updated_progress(progress, cycle(secrets, [api]), "default").ended
+    ] == [False]
 
 
 def test_queued_services_are_one_line() -> None:
     names = [f"s{number}" for number in range(9)]
     new = secret_of(2)
     report = cycle((OLD, new), [service_of(name, "db_v1") for name in names])
-    progress = follow(LiveProgress(), report, "default")
+    progress = updated_progress(LiveProgress(), report, "default")
     assert lines(progress) == [
         "… 9 services wait for their turn: s0, s1, s2, s3, s4 and 4 more",
     ]
-    text = left_over(progress, "Interrupted.")
+    text = unfinished_work_message(progress, "Interrupted.")
     assert "s0, s1, s2, s3, s4 and 4 more keep their former version" in text
 
 
 def test_interrupted_command_says_how_the_work_continues() -> None:
-    text = left_over(follow(LiveProgress(), rolling(), "default"), "Interrupted.")
+    text = unfinished_work_message(
+        updated_progress(LiveProgress(), rolling(), "default"), "Interrupted."
+    )
     assert text.startswith("Interrupted. Swarm completes the update of api;")
     assert text.endswith("`vault-bridge sync` continues.")
-    text = left_over(follow(LiveProgress(), rolling(), "default"), "Interrupted.", planned=True)
+    text = unfinished_work_message(
+        updated_progress(LiveProgress(), rolling(), "default"), "Interrupted.", planned=True
+    )
     assert text.endswith("Make a new plan for the rest: `vault-bridge plan --out FILE`.")
-    text = left_over(follow(LiveProgress(), rolling(leader="vm2"), "default"), "Interrupted.")
+    text = unfinished_work_message(
+        updated_progress(LiveProgress(), rolling(leader="vm2"), "default"), "Interrupted."
+    )
     assert text == "Interrupted. The bridge on vm2 leads and continues: see `vault-bridge status`."
 
 
 def test_failed_cycle_keeps_the_previous_progress() -> None:
-    progress = follow(LiveProgress(), rolling(), "default")
-    progress = follow(progress, CycleReport(at=NOW, took=0.1, trouble="no answer"), "default")
+    progress = updated_progress(LiveProgress(), rolling(), "default")
+    progress = updated_progress(
+        progress, CycleReport(at=NOW, took=0.1, trouble="no answer"), "default"
+    )
     assert [line[:5] for line in lines(progress)] == ["~ api", "… no "]
 
 
@@ -153,7 +173,7 @@ def test_a_small_terminal_is_never_exceeded() -> None:
         for name in names
     }
     tasks = [task_of(service, "db_v1") for service in services]
-    progress = follow(
+    progress = updated_progress(
         LiveProgress(), cycle((OLD, secret_of(2, labels=labels)), services, tasks), "default"
     )
     for width in (20, 40, 80):
@@ -178,5 +198,5 @@ def test_pending_revocation_is_shown_by_name() -> None:
     (condition,) = report.plan.conditions
     synced = replace(condition, state=State.SYNCED, services=(), leases=leases)
     plan = replace(report.plan, rolling=True, conditions=(synced,))
-    progress = follow(LiveProgress(), replace(report, plan=plan), "default")
+    progress = updated_progress(LiveProgress(), replace(report, plan=plan), "default")
     assert lines(progress) == ["… db: former credential v1: it is being revoked"]

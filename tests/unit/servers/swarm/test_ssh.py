@@ -10,16 +10,16 @@ import pytest
 from bridge.errors import SwarmUnreachable
 from bridge.model.configuration.settings import DockerSettings, SshAddress
 from bridge.servers.swarm import Swarm, connection
-from bridge.servers.swarm.ssh import command, failure
+from bridge.servers.swarm.ssh import diagnose_ssh_failure, ssh_command
 
 
 def test_the_ssh_command_is_non_interactive_and_names_the_socket() -> None:
-    arguments = command(SshAddress("h", "ops", 2222, "/run/a b/docker.sock"))
+    arguments = ssh_command(SshAddress("h", "ops", 2222, "/run/a b/docker.sock"))
     assert arguments[0] == "ssh"
     assert {"-oBatchMode=yes", "-oControlPath=none", "-oForwardAgent=no"} <= {*arguments}
     remote = "docker --host 'unix:///run/a b/docker.sock' system dial-stdio"
     assert arguments[-7:] == ["-l", "ops", "-p", "2222", "--", "h", remote]
-    assert command(SshAddress("h"))[-3:] == ["--", "h", "docker system dial-stdio"]
+    assert ssh_command(SshAddress("h"))[-3:] == ["--", "h", "docker system dial-stdio"]
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_the_ssh_command_is_non_interactive_and_names_the_socket() -> None:
     ],
 )
 def test_ssh_errors_are_diagnosed(code: int, said: str, words: str) -> None:
-    failed = failure(code, said)
+    failed = diagnose_ssh_failure(code, said)
     assert words in str(failed)
     assert failed.hint
     assert len(str(failed)) < 250

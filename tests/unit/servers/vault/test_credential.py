@@ -17,7 +17,7 @@ from bridge.model.configuration.settings import (
     TokenFile,
     VaultSettings,
 )
-from bridge.servers.vault.credential import Credential, text_of
+from bridge.servers.vault.credential import LoginCredential, text_of
 from bridge.servers.vault.http import Http, RateLimit
 
 _CANARY = "c4n4ry"
@@ -41,7 +41,7 @@ def test_whitespace_and_byte_order_marks_are_stripped(content: bytes) -> None:
 
 
 class Files:
-    """Writes credential files and builds a ``Credential`` for them."""
+    """Writes credential files and builds a ``LoginCredential`` for them."""
 
     def __init__(self, folder: Path) -> None:
         self.names = [folder / "first", folder / "second"]
@@ -50,7 +50,7 @@ class Files:
         for name, content in zip(self.names, contents, strict=False):
             name.write_bytes(content)
 
-    def credential(self, method: str) -> Credential:
+    def credential(self, method: str) -> LoginCredential:
         first, second = map(str, self.names)
         auths: dict[str, Auth] = {
             "token": TokenFile(first),
@@ -59,7 +59,7 @@ class Files:
             "wrapped": AppRole(first, second, secret_id_wrapped=True),
         }
         auth = auths[method]
-        return Credential(
+        return LoginCredential(
             Http(
                 VaultSettings(address="http://127.0.0.1:9", auth=auth), RateLimit(1.0, lambda: 0.0)
             ),
@@ -87,7 +87,7 @@ def test_an_empty_file_is_reported_and_nothing_is_sent(
     files.write(content, content)
     credential = files.credential(method)
     assert not credential.read()
-    assert "first is empty" in str(credential.unreadable())
+    assert "first is empty" in str(credential.unreadable_file_error())
 
 
 @pytest.mark.parametrize("method", ["token", "wrapped"])
@@ -100,7 +100,7 @@ def test_a_malformed_token_is_reported_without_quoting_it(
     files.write(*([b"role-id"] if method == "wrapped" else []), content.encode())
     credential = files.credential(method)
     assert not credential.read()
-    refusal = credential.unreadable()
+    refusal = credential.unreadable_file_error()
     assert isinstance(refusal, LoginRefused)
     assert f"{file} holds more than a token" in str(refusal)
     assert _CANARY not in str(refusal)
@@ -110,4 +110,4 @@ def test_a_method_without_files_is_not_unreadable():
     class WithoutFiles(CertLogin):
         files = ()
 
-    assert Credential(Mock(), WithoutFiles("bridge", "", "")).read()
+    assert LoginCredential(Mock(), WithoutFiles("bridge", "", "")).read()

@@ -76,7 +76,7 @@ def test_a_refused_token_counts_as_dead_once_it_is_replaced(login: Login, http: 
     assert login.is_dead(first)
     assert http.lookups == 0
     login.forget(first)
-    assert login.known == second
+    assert login.current_token == second
     assert not login.is_dead(second)
     assert http.lookups == 1
 

@@ -26,18 +26,20 @@ def _send_times(max_rps: float, is_urgent: list[bool], seconds: float = 20.0) ->
     while awake[0][0] < end:
         clock.now, number, has_its_turn = heapq.heappop(awake)
         if has_its_turn:
-            times[number].append(clock.now + limit.room_in_window())
+            times[number].append(clock.now + limit.reserve_window_slot())
             heapq.heappush(awake, (times[number][-1] + chance.random() / 200, number, False))
         else:
-            heapq.heappush(awake, (clock.now + limit.turn(urgent=is_urgent[number]), number, True))
+            heapq.heappush(
+                awake, (clock.now + limit.reserve_slot(urgent=is_urgent[number]), number, True)
+            )
     return times
 
 
 def test_an_urgent_request_passes_waiting_polls_and_delays_later_ones() -> None:
     limit = RateLimit(50.0, _Clock())
-    assert [limit.turn() for _ in range(4)] == pytest.approx([0.0, 0.02, 0.04, 0.06])
-    assert limit.turn(urgent=True) == 0.0
-    assert limit.turn() == pytest.approx(0.1)
+    assert [limit.reserve_slot() for _ in range(4)] == pytest.approx([0.0, 0.02, 0.04, 0.06])
+    assert limit.reserve_slot(urgent=True) == 0.0
+    assert limit.reserve_slot() == pytest.approx(0.1)
 
 
 @pytest.mark.parametrize("max_rps", [0.5, 1.0, 7.5, 50.0])
@@ -58,4 +60,4 @@ def test_a_busy_cycle_gets_most_requests_and_starves_no_poll() -> None:
 def test_nothing_is_urgent_after_a_quota_has_refused_a_command() -> None:
     limit = RateLimit(50.0, _Clock(), retries=True)
     assert limit.slow_down("secret/data/db", retry_after=3.0)
-    assert limit.turn(urgent=True) == 3.0
+    assert limit.reserve_slot(urgent=True) == 3.0

@@ -1,0 +1,120 @@
+"""Dates the content of a new version, by comparing each file with those of earlier versions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bridge.apply.contents import ContentComparer, FileContents
+from bridge.apply.version_reader import ReadVersion, version_reader
+from bridge.errors import ContentRefused, VaultError, VaultRefused
+from bridge.model.content.newlines import without_newline
+from bridge.model.content.payload import render
+from bridge.model.cycle.actions import CreateSecret
+from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.docker_secret import StoredFile
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.labels import REMADE
+from bridge.servers.vault import Vault
+
+
+def content_dates_of(
+    vault: Vault,
+    comparer: ContentComparer,
+    action: CreateSecret,
+    data: FileContents,
+    *,
+    read: ReadVersion | None = None,
+) -> ContentDates | None:
+    """Return the dates of a new version; None if all its files are new.
+
+    Args:
+        read: The reader that is shared with ``content_unchanged_since``.
+    """
+    read = read or version_reader(vault)
+    earlier, created = action.earlier_content, action.identity.created
+    times: dict[str, str] = {}
+    for file in data:
+        if time := _oldest_time_in_swarm(comparer, action, file):
+            times[file] = time
+    for file, time in (
+        *_oldest_times_in_vault(read, action, data),
+        *_times_before_resync(action, data),
+    ):
+        times[file] = min(times.get(file, time), time, key=parse_nanoseconds)
+    # A recreated version always gets dates: in the evidence they replace those of its first copy.
+    if not times and REMADE not in action.labels:
+        return None
+    files = {file: min(times.get(file, created), created, key=parse_nanoseconds) for file in data}
+    dates = ContentDates.of(files, earlier.ageless)
+    return replace(dates, unchanged=_is_unchanged(action, dates))
+
+
+def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) -> bool:
+    """Return whether a new version is no rotation, and each of its files has an earlier value."""
+    if dates is None or not dates.unchanged:
+        return False
+    return action.identity.created not in dates.files.values()
+
+
+def _is_unchanged(action: CreateSecret, dates: ContentDates) -> bool:
+    earlier = action.earlier_content
+    if not dates.is_older_than(action.identity.created):
+        return False
+    if earlier.recreated:
+        return earlier.recreated.unchanged
+    if earlier.newest_good is None:
+        return False  # no service has had any content yet
+    return parse_nanoseconds(dates.created) <= parse_nanoseconds(earlier.newest_good)
+
+
+def _oldest_time_in_swarm(comparer: ContentComparer, action: CreateSecret, file: str) -> str | None:
+    """Return the time of the oldest Docker secret with the value of a file."""
+    candidates: list[tuple[str, StoredFile]] = []
+    for version_id, dates in action.earlier_content.dates.items():
+        files = action.files[version_id]
+        # A version without this file may have its bytes under another name.
+        names = [file] if file in files else list(files)
+        candidates += [(dates.files.get(name, dates.created), files[name]) for name in names]
+    candidates.sort(key=lambda candidate: parse_nanoseconds(candidate[0]))
+    return next(
+        (time for time, stored in candidates if comparer.has_same_value(stored, file)), None
+    )
+
+
+def _oldest_times_in_vault(
+    read: ReadVersion, action: CreateSecret, data: FileContents
+) -> Iterator[tuple[str, str]]:
+    """Yield each file with the time of the oldest version in Vault that gives the same value."""
+    undated = action.content.by_file
+    for identity in action.earlier_content.in_vault:
+        try:
+            fields = read(identity)
+        except VaultRefused:
+            continue  # deleted since it was listed
+        except VaultError:
+            return  # an age must never hold up a rotation
+        if fields is None:
+            return  # the path was deleted and created again
+        for file, content in list(undated.items()):
+            try:
+                value = render(fields, content)
+            except ContentRefused:
+                continue  # that version had other fields
+            if without_newline(value) == without_newline(data[file]):
+                del undated[file]
+                yield file, identity.created
+        if not undated:
+            return
+
+
+def _times_before_resync(action: CreateSecret, data: FileContents) -> Iterator[tuple[str, str]]:
+    """Yield each file with the time that it had before ``resync``."""
+    recreated = action.earlier_content.recreated
+    if recreated:
+        for file in data:
+            yield file, recreated.files.get(file, recreated.created)
+
+
+# Former names, which are released.
+date_content = content_dates_of

@@ -1,0 +1,259 @@
+"""Writes the copies of versions' labels, and lets actions treat a removed version like any other.
+
+``model/stored/copies.py`` says what the copies are for.
+
+The leader updates the copies before it carries out a plan, so a generation is copied before any
+service gets it. It does so again after issuing one or setting a version aside. Only a crash just
+before that, followed by a clean-up, loses such a record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from bridge.decide.versions.copy_holders import CopyHolders, labels_held_for_others
+from bridge.errors import NotFound, OutOfSequence
+from bridge.model.content.payload import Concealed
+from bridge.model.cycle.actions import Annotate, NoteState
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.reasons import Reason
+from bridge.model.stored.alias import (
+    Alias,
+    foreign_labels,
+    read_foreign_labels,
+    write_foreign_labels,
+)
+from bridge.model.stored.copies import LabelCopy, latest_copies, write_copy
+from bridge.model.stored.docker_secret import SECRET
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.versions.labels import COPY, FOREIGN_LABELS, INSTANCE
+from bridge.model.versions.names import state_config_name
+from bridge.servers.label_writes import update_existing_state, write_labels
+from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
+
+Json = dict[str, Any]
+
+
+class SwarmWithLabelCopies(SwarmWrapper):
+    """A swarm in which the copies of a removed version take the place of its Docker secret."""
+
+    def __init__(self, swarm: WritableSwarm, instance: str) -> None:
+        super().__init__(swarm)
+        self._instance = instance
+        self._view = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
+        self._copy_holders: dict[str, CopyHolders] = {}
+        self._in_state: Mapping[str, tuple[LabelCopy, ...]] = {}
+        self._due: dict[str, list[Annotate]] = {}
+
+    # --- keeping the copies up to date -----------------------------------------------------------
+
+    def plan_copy_updates(self, view: SwarmView) -> list[Annotate | NoteState]:
+        """Take the view on which the next plan rests; return the updates of copies that are due."""
+        if view is not self._view:
+            if view.copies != self._view.copies:
+                copies = latest_copies([view.copies]).values()
+                self._in_state = grouped((copy.labels.get(SECRET, ""), copy) for copy in copies)
+            before, self._view = self._view, view
+            if _inputs_of_copy_holders(view) != _inputs_of_copy_holders(before):
+                self._refresh_copy_holders()
+        if view.has_unparsed_objects:
+            return []  # a Docker secret that is not understood may be a keeper, or a version
+        return [
+            *(note for notes in self._due.values() for note in notes),
+            *self._state_config_updates(),
+        ]
+
+    def _refresh_copy_holders(self) -> None:
+        before, self._copy_holders = self._copy_holders, {}
+        for keepers in self._copy_holders_in(self._view):
+            name = keepers.name
+            if keepers == before.get(name):
+                self._copy_holders[name] = before[name]
+            else:
+                self._copy_holders[name] = keepers
+                self._due[name] = list(keepers.label_writes())
+        self._due = {name: self._due[name] for name in self._copy_holders}
+
+    def _copy_holders_in(self, view: SwarmView) -> Iterator[CopyHolders]:
+        in_specs = frozenset[str]().union(*(service.docker_ids for service in view.services))
+        own = (s for s in view.secrets if s.labels.get(INSTANCE) == self._instance)
+        for name, secrets in grouped((s.labels.get(SECRET, ""), s) for s in own).items():
+            # After a rollback a spec may name a removed one, which protects nothing.
+            existing = [secret for secret in secrets if not secret.removed]
+            yield CopyHolders(
+                name=name,
+                versions=view.versions_of(self._instance, name),
+                existing=existing,
+                in_specs=[secret.id for secret in existing if secret.id in in_specs],
+                in_state_config={copy.id: copy for copy in self._in_state.get(name, ())},
+            )
+
+    def _state_config_updates(self) -> Iterator[NoteState]:
+        """Yield the one write that brings the copies in the state config up to date."""
+        present = labels_held_for_others(self._view.copies)
+        wanted: dict[str, str] = {}
+        for name, keepers in self._copy_holders.items():
+            if keepers.in_state_config and self._due[name]:  # its keepers get their copies first
+                wanted |= {COPY + id_: present[COPY + id_] for id_ in keepers.in_state_config}
+            wanted |= keepers.copies_for_state_config
+        if wanted != present and self._view.has_state:
+            put = {label: text for label, text in wanted.items() if present.get(label) != text}
+            drop = {label: text for label, text in present.items() if wanted.get(label) != text}
+            why = "it keeps copies of the labels of secrets that no service has"
+            yield NoteState("", put, drop, Reason.SUPERSEDED, why)
+
+    def apply_copy_update(self, note: Annotate | NoteState) -> Outcome:
+        """Carry out an update from ``plan_copy_updates``, unless a keeper has newer copies now."""
+        if isinstance(note, NoteState):
+            is_written = update_existing_state(self._swarm, self._instance, note.put, note.drop)
+            return Outcome(note, Result.DONE if is_written else Result.MOVED)
+        raw = self._swarm.secret(note.secret_id)
+        labels = _labels(raw)
+        if labels_held_for_others(labels) != labels_held_for_others(
+            self._view.secret_by_id[note.secret_id].labels
+        ):
+            return Outcome(note, Result.MOVED, "its copies were changed in the meantime")
+        wanted = {label: text for label, text in labels.items() if label not in note.drop}
+        wanted |= note.put
+        index = raw["Version"]["Index"]
+        self._swarm.set_secret_labels(note.secret_id, index, note.docker_name, wanted)
+        return Outcome(note, Result.DONE)
+
+    # --- labels for a new alias ------------------------------------------------------------------
+
+    def copies_for_alias(self, version: SecretVersion) -> dict[str, str]:
+        """Return the copies with which an alias is created, since a deploy may follow at once."""
+        keepers = self._copy_holders.get(version.secret)
+        return keepers.copies | keepers.copy_of(version) if keepers else {}
+
+    def saved_foreign_labels(self, secret: str) -> dict[str, dict[str, str]]:
+        """Return the saved labels that others had put on a secret's aliases, by alias name."""
+        keepers = self._copy_holders.get(secret)
+        return {
+            label.removeprefix(FOREIGN_LABELS): read_foreign_labels(text)
+            for keeper in (keepers.existing if keepers else ())
+            for label, text in keeper.labels.items()
+            if label.startswith(FOREIGN_LABELS)
+            and keeper.id in self._copy_holders[secret].holder_ids
+        }
+
+    def save_foreign_labels(self, alias: Alias) -> dict[str, str]:
+        """Save the labels that others have put on an alias before its removal, and return them."""
+        labels = _labels(self._swarm.secret(alias.id))
+        label, text = FOREIGN_LABELS + alias.name, write_foreign_labels(labels)
+        if text or alias.name in self.saved_foreign_labels(alias.secret):
+            for keeper_id in self._copy_holder_ids(alias.secret, label):
+                if keeper_id not in self._view.alias_by_id:
+                    self._write_label(keeper_id, label, text)
+        return foreign_labels(labels)
+
+    # --- calls that may concern a removed version ------------------------------------------------
+
+    def secret(self, secret_id: str) -> Json:
+        """Inspect one Docker secret, or the latest copy of it. Raises ``NotFound``."""
+        if not self._is_removed(secret_id):
+            return self._swarm.secret(secret_id)
+        copy = self._latest_copy(secret_id)
+        spec = {"Name": copy.name, "Labels": dict(copy.labels)}
+        spec["Templating"] = {"Name": copy.template_driver}
+        return {"ID": secret_id, "Version": {"Index": copy.revision}, "Spec": spec}
+
+    def set_secret_labels(
+        self, secret_id: str, index: int, name: str, labels: Mapping[str, str]
+    ) -> None:
+        """Replace all labels of a Docker secret, or of its copies."""
+        if not self._is_removed(secret_id):
+            self._swarm.set_secret_labels(secret_id, index, name, labels)
+            return
+        copy = self._latest_copy(secret_id)
+        if copy.revision != index:
+            raise OutOfSequence(f"the copy of {name} was changed in the meantime")
+        text = write_copy(replace(copy, labels=labels, revision=index + 1))
+        keeper_ids = self._copy_holder_ids(copy.labels[SECRET], COPY + secret_id)
+        written = [self._write_label(keeper_id, COPY + secret_id, text) for keeper_id in keeper_ids]
+        if self._is_in_state_config(secret_id):
+            written.append(
+                update_existing_state(self._swarm, self._instance, {COPY + secret_id: text}, {})
+            )
+        if not any(written):
+            raise NotFound(f"no copy of {name} is left")
+
+    def remove_secret(self, secret_id: str) -> None:
+        """Remove a Docker secret, after its copies: they would take its place."""
+        version = self._view.version_by_id.get(secret_id)
+        keepers = self._copy_holders.get(version.secret) if version else None
+        label = COPY + secret_id
+        if keepers and (
+            label in keepers.copies or any(label in s.labels for s in keepers.existing)
+        ):
+            for keeper_id in self._copy_holder_ids(keepers.name, label):
+                self._write_label(keeper_id, label, None)
+        if self._is_in_state_config(secret_id):
+            update_existing_state(self._swarm, self._instance, {}, {label: None})
+        if not self._is_removed(secret_id):
+            self._swarm.remove_secret(secret_id)
+
+    def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
+        """Compare data with a Docker secret or, if that was removed, with the alias that has it."""
+        if not self._view.exists(secret_id):
+            secret_id, name = self._view.alias_for_removed.get(secret_id, (secret_id, name))
+        return self._swarm.holds(secret_id, name, data)
+
+    def _is_removed(self, secret_id: str) -> bool:
+        version = self._view.version_by_id.get(secret_id)
+        return version is not None and version.removed
+
+    def _latest_copy(self, secret_id: str) -> LabelCopy:
+        version = self._view.version_by_id[secret_id]
+        keepers = []
+        for keeper_id in self._copy_holder_ids(version.secret, COPY + secret_id):
+            with suppress(NotFound):
+                keepers.append(_labels(self._swarm.secret(keeper_id)))
+        if self._is_in_state_config(secret_id):
+            config = self._swarm.config(state_config_name(self._instance))
+            keepers.append(_labels(config) if config else {})
+        copy = latest_copies(keepers).get(secret_id)
+        if copy is None:
+            raise NotFound(f"no copy of {version.docker_name} is left")
+        return copy
+
+    def _is_in_state_config(self, secret_id: str) -> bool:
+        """Return whether the state config has a version's copy, or may have got it just now."""
+        version = self._view.version_by_id.get(secret_id)
+        keepers = self._copy_holders.get(version.secret) if version else None
+        if keepers is None:
+            return False
+        return (
+            secret_id in keepers.in_state_config
+            or COPY + secret_id in keepers.copies_for_state_config
+        )
+
+    def _copy_holder_ids(self, secret: str, label: str) -> list[str]:
+        """Return the ids of the Docker secrets that have a kept label, or should have it."""
+        keepers = self._copy_holders.get(secret)
+        if keepers is None:
+            return []
+        return [s.id for s in keepers.existing if s.id in keepers.holder_ids or label in s.labels]
+
+    def _write_label(self, keeper_id: str, label: str, text: str | None) -> bool:
+        """Set one label of a keeper, or drop it; return whether the keeper still exists."""
+        try:
+            if text is None:
+                write_labels(self._swarm, keeper_id, {}, [label])
+            else:
+                write_labels(self._swarm, keeper_id, {label: text})
+        except NotFound:
+            return False
+        return True
+
+
+def _labels(raw: Json) -> dict[str, str]:
+    return raw["Spec"].get("Labels") or {}
+
+
+def _inputs_of_copy_holders(view: SwarmView) -> tuple[object, ...]:
+    return view.secrets, view.versions, view.services, view.copies

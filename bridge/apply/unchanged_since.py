@@ -1,0 +1,74 @@
+"""Finds the version since which the content of a new version has been unchanged."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bridge.apply.contents import FileContents
+from bridge.apply.version_reader import ReadVersion, version_reader
+from bridge.errors import ContentRefused, VaultError
+from bridge.model.content.payload import render_files
+from bridge.model.cycle.actions import CreateSecret
+from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.source import Identity
+from bridge.servers.vault import Vault
+
+
+def content_unchanged_since(
+    vault: Vault,
+    action: CreateSecret,
+    data: FileContents,
+    identical_id: str | None,
+    *,
+    read: ReadVersion | None = None,
+) -> ContentOrigin | None:
+    """Return the first of the consecutive versions with this content; None if none was mirrored.
+
+    Args:
+        identical_id: Id of the newest earlier Docker secret with identical bytes.
+        read: The reader that is shared with ``content_dates_of``.
+    """
+    if action.preceding is None:
+        return None
+    read = read or version_reader(vault)
+    preceding, first = action.preceding, action.identity
+    # A rotation and a patch between two polls leave the rotation's own version unmirrored.
+    for version in action.unmirrored:
+        if not _has_content(read, version, action, data):
+            break
+        first = version
+    if identical_id == preceding.id and _directly_follows(first, preceding.identity):
+        return _extend_unchanged_range(preceding, action)
+    rotated = identical_id is None
+    return ContentOrigin(first.version, first.created, rotated, through=action.identity.version)
+
+
+def _extend_unchanged_range(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
+    """Return the label of a new version that has the content of the preceding one."""
+    since = preceding.since or ContentOrigin(preceding.identity.version, preceding.identity.created)
+    through = since.through or since.version
+    # The order of events decides, since Vault's clock and the bridge's may differ.
+    if through == preceding.identity.version and action.is_rotation_open:
+        through = action.identity.version
+    return replace(since, through=through)
+
+
+def _directly_follows(version: Identity, other: Identity) -> bool:
+    same_life = (version.source, version.path_created) == (other.source, other.path_created)
+    return same_life and version.version == other.version + 1
+
+
+def _has_content(
+    read: ReadVersion, version: Identity, action: CreateSecret, data: FileContents
+) -> bool:
+    try:
+        fields = read(version)
+        files = render_files(fields, action.content) if fields else {}
+    except (VaultError, ContentRefused):
+        return False  # this must never hold up a rotation
+    return bool(files) and all(files[file].reveal() == data[file].reveal() for file in data)
+
+
+# Former names, which are released.
+since_of = content_unchanged_since

@@ -1,0 +1,66 @@
+"""Compare the version that a command has named with what the services have (I16)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from bridge.decide.versions.approvals import is_newer_than_mirrored
+from bridge.decide.versions.damaged import is_damage_approved
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import parse_seconds
+from bridge.model.vault.view import VaultErrors, unusable_version_number
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ExpectedVersion:
+    """A version that a command's ``--wait`` has to see.
+
+    Attributes:
+        created: As for ``Approval``.
+        is_named: Whether the command chose it. Otherwise it only has to be mirrored, and the
+            outcome is that of the secret's newest version.
+    """
+
+    secret: str
+    version: int
+    created: str
+    is_named: bool = True
+
+    def is_newer_than_all(self, versions: Sequence[SecretVersion]) -> bool:
+        """Return whether neither this version nor a later one is mirrored."""
+        return is_newer_than_mirrored(self.version, self.created, versions)
+
+    def why_unusable(self, swarm: SwarmView, vault_errors: VaultErrors) -> str | None:
+        """Return why the leader does not mirror this version; None while it still may."""
+        verdict = swarm.verdicts.get(self.secret)
+        if verdict and is_damage_approved(verdict, self.secret, (), swarm):
+            verdict = None
+        if verdict and parse_seconds(verdict.identity.created) >= parse_seconds(self.created) > 0:
+            return verdict.message
+        error = vault_errors.get(self.secret)
+        if error and error.reason == Reason.CONTENT_DAMAGED:
+            return None  # the leader's report may predate the approval, so only the verdict counts
+        if error and (unusable_version_number(error) or 0) >= self.version:
+            return error.message
+        return None
+
+    def mismatch_messages(self, plan: Plan) -> list[str]:
+        """Return a sentence for each service that has another version."""
+        condition = next((c for c in plan.conditions if c.name == self.secret), None)
+        if not self.is_named:
+            return []
+        if condition is None:
+            return [f"{self.secret} is not in the configuration."]
+        sentences = []
+        for service in condition.services:
+            if service.version != self.version:
+                present = "no version" if service.version is None else service.shown_version
+                sentences.append(
+                    f"{service.name} has {present} of {self.secret}, not"
+                    f" {condition.name_of(self.version)}."
+                )
+        return sentences

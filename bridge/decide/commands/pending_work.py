@@ -1,0 +1,211 @@
+"""Describe the work that an operator's command is still waiting for."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from bridge.decide.status.refusals import refusal_blocking_next_version
+from bridge.decide.versions.prune import why_still_needed
+from bridge.model.advice.spelling import RequestChannel
+from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.rollout import Phase
+from bridge.model.reasons import HOLDS_ROTATION, State
+from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import ALL_SECRETS, VaultErrors
+
+_COMMANDS_NEEDING_VAULT = frozenset(
+    {RequestCommand.ROTATE, RequestCommand.RESYNC, RequestCommand.ADOPT}
+)
+
+
+@dataclass(frozen=True, slots=True)
+class PendingWork:
+    """The outstanding work of a command.
+
+    Attributes:
+        text: A description of all of it.
+        parts: The individual items; progress is worth reporting when a new one appears.
+    """
+
+    text: str
+    parts: frozenset[str]
+
+    def with_delay_reason(self, why: str) -> PendingWork:
+        """Return a copy that includes the cause of the delay, if one is known."""
+        return PendingWork(f"{self.text}: {why}", self.parts | {why}) if why else self
+
+    held_up_by = with_delay_reason  # released name
+
+
+def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> PendingWork | None:
+    """Return a request's outstanding work; None once it is carried out and its services rest.
+
+    Args:
+        name: The secret; empty for all. The rollouts of other secrets are not awaited (I8).
+    """
+    if request is not None:
+        return _pending_item(f"the bridge to carry out `{request.do}`")
+    if not name:
+        is_busy = plan.moving or any(_secrets_about_to_roll(plan))
+        return _pending_item("services to finish") if is_busy else None
+
+    services = [s for c in plan.conditions if c.name == name for s in c.services]
+    rolling = [service.name for service in services if service.state == State.ROLLING]
+    if rolling:
+        return PendingWork(f"services: {', '.join(rolling)}", frozenset(rolling))
+
+    is_running = any(_update_affects_secret(name, service, plan) for service in services)
+    if is_running or name in secrets_with_pending_step(plan):
+        return _pending_item("services to finish")
+    return None
+
+
+def secrets_with_pending_step(plan: Plan) -> frozenset[str]:
+    """Return the secrets for which a verdict is being written, or an update is due or queued.
+
+    A failure hides that in their conditions, which are not final, however slow the next cycle is.
+    """
+    queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
+    return frozenset((*_secrets_about_to_roll(plan), *queued))
+
+
+def _update_affects_secret(name: str, service: ServiceCondition, plan: Plan) -> bool:
+    """Return whether a service is in an update that may change the result for a secret."""
+    rollout = plan.rollouts.get(service.name)
+    if rollout is None or not plan.moving:
+        return False
+    if service.state == State.SYNCED:
+        return False  # every task has its version
+    if rollout.phase == Phase.BAKING:
+        return any(change.secret == name for change in rollout.changes)
+    # Some rollbacks leave no record, so any other update may be this secret's.
+    is_recovering = rollout.phase == Phase.IDLE and rollout.lacks_tasks and not rollout.unhealthy
+    return rollout.in_flight or rollout.phase in (Phase.BUSY, Phase.ROLLING_BACK) or is_recovering
+
+
+def why_request_waits(
+    name: str,
+    request: OperatorRequest | None,
+    versions: Collection[SecretVersion],
+    swarm: SwarmView,
+    vault_errors: VaultErrors,
+    plan: Plan,
+) -> str:
+    """Return why the leader has not carried out a request yet; empty if that is unknown.
+
+    Args:
+        versions: The mirrored versions of the secret.
+        vault_errors: The secrets that the leader cannot use in Vault, with the reasons.
+    """
+    if request is None:
+        return ""
+    # No credential is issued while its secret is paused.
+    if request.do == RequestCommand.ROTATE and pause_of(swarm.pauses, name):
+        return why_next_credential_waits(name, swarm, plan)
+    # Versions are removed only once nothing needs them.
+    if request.do == RequestCommand.FORGET:
+        return why_still_needed(versions, swarm)
+    if request.do not in _COMMANDS_NEEDING_VAULT:
+        return ""
+    # Refusals and Vault errors hold up only the commands that need Vault.
+    if refusal := refusal_blocking_next_version(name, swarm):
+        return refusal.text
+    unreadable = vault_errors.get(name) or vault_errors.get(ALL_SECRETS)
+    if unreadable:
+        return unreadable.message
+    # The plan may hold the rotation itself, for example until a window opens.
+    return (
+        why_next_credential_waits(name, swarm, plan) if request.do == RequestCommand.ROTATE else ""
+    )
+
+
+def why_next_credential_waits(name: str, swarm: SwarmView, plan: Plan) -> str:
+    """Return why a secret's next credential is not issued yet; empty if nothing holds it."""
+    pause = pause_of(swarm.pauses, name)
+    if pause:
+        return f"{pause.text}; {RequestChannel.SHELL.resume(name, swarm.pauses)} lifts the pause"
+    holds = (h for h in plan.holds if h.secret == name and h.reason in HOLDS_ROTATION)
+    return next((hold.message for hold in holds if not hold.service), "")
+
+
+def _pending_item(text: str) -> PendingWork:
+    return PendingWork(text, frozenset({text}))
+
+
+def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
+    """Yield the secrets for which a plan updates a service, or quarantines a version in use."""
+    for chain in plan.chains:
+        for action in chain:
+            if isinstance(action, RollService):
+                yield from (swap.secret for swap in action.swaps)
+            elif isinstance(action, Annotate) and action.quarantine_count:
+                yield action.secret
+
+
+def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> PendingWork | None:
+    """Return the former credentials that are not revoked yet; None if all are.
+
+    They are revoked once the newest is good, or all of its services are scaled to 0.
+
+    Args:
+        versions: The mirrored versions of a secret, newest first.
+    """
+    leases = [(version, version.leased) for version in versions if version.leased]
+    settled = _newest_good_or_idle(
+        (version for version, lease in leases if not lease.is_retiring_or_invalid), swarm
+    )
+    if settled is None:
+        return _pending_item("all services to stay up on the new credential") if leases else None
+    # After a rollback, a newer one is not awaited: it may stay valid for `resume`, and the operator
+    # must hear at once that the older one is kept (``still_valid_former_generations``).
+    alive = [v for v, lease in leases if not lease.ended and v.order < settled.order]
+    if not alive:
+        return None
+    numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
+    refusal = swarm.refusals.get(settled.secret)
+    revocation = _pending_item(f"the revocation of the former credential ({numbers})")
+    return revocation.with_delay_reason(refusal.message if refusal else "")
+
+
+def still_valid_former_generations(condition: Condition) -> list[int]:
+    """Return the generations that a finished rotation has left valid, since services went back."""
+    newest = condition.vault_version or 0
+    return [lease.version for lease in condition.leases if lease.version < newest]
+
+
+def _newest_good_or_idle(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:
+    """Return the newest credential that is good; None while a newer one may still become so."""
+    for version in valid:
+        if version.quarantined and version.id not in swarm.used_ids:
+            continue  # services have left it, even if it was good
+        if version.is_rollout_complete or swarm.is_used_only_at_zero_tasks(version.id):
+            return version
+        if not version.quarantined:
+            return None  # services may fail on it, and recover
+    return None
+
+
+def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
+    """Return the work that follows a command which unblocks a credential's rotation.
+
+    Args:
+        versions: The mirrored versions of a secret, newest first.
+    """
+    newest_lease = versions[0].leased if versions else None
+    if newest_lease and newest_lease.is_retiring_or_invalid:
+        return _pending_item("the next credential")
+    return _pending_item("the next credential, if one is due")
+
+
+# Former names, which are released.
+Awaited = PendingWork
+awaited = pending_work_of
+obstacle = why_request_waits
+next_held_by = why_next_credential_waits
+unended = pending_revocations
+maybe_due = pending_next_credential

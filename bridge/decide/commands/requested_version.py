@@ -1,0 +1,139 @@
+"""Find the version that an operator's request means, from the shell or through Vault.
+
+A write to Vault counts for a request that follows it, even if no poll has seen it yet. So each
+function takes the metadata from a read that began after the request, or None if that failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+from bridge.decide.credentials.due import unanswered_rotation_request
+from bridge.decide.versions.approvals import approval_for, approval_of_next_generation
+from bridge.decide.versions.damaged import damage_awaiting_approval
+from bridge.decide.versions.late_writes import rollback_excluding_write
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import NEXT_GENERATION, Approval, RequestCommand
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import Deletion, KvDocument
+from bridge.model.versions.source import Identity, Source
+
+
+def rotation_path_of(secret: DesiredSecret) -> Source | None:
+    """Return the KV path at which a write leads to a secret's next version."""
+    return secret.lease.rotate_on if secret.leased else secret.source
+
+
+def with_unpolled_deletions(
+    versions: Sequence[SecretVersion], document: KvDocument | None, now: float
+) -> list[SecretVersion]:
+    """Return the versions with the deletions that the leader's next poll would record."""
+    if document is None or not document.versions:
+        return list(versions)  # the leader confirms a missing path with a second read
+    updated = []
+    for version in versions:
+        deletion = version.identity.source.deletion_of(document, version.identity, now)
+        if deletion is None or version.deletion == Deletion.DESTROYED:
+            updated.append(version)
+        else:
+            updated.append(replace(version, deletion=deletion))
+    return updated
+
+
+@dataclass(frozen=True, slots=True)
+class NotApproved:
+    """The reason why a secret's newest version cannot be approved, and what to do."""
+
+    message: str
+    hint: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ApprovalRequest:
+    """An approval that has no version yet.
+
+    Attributes:
+        is_after_request: Returns whether an RFC 3339 time is after the request.
+        has_no_options: Whether it names one secret and has no option. No other accepts a damaged
+            value.
+    """
+
+    terms: Approval
+    swarm: SwarmView
+    is_after_request: Callable[[str], bool]
+    has_no_options: bool = False
+
+    def resolve(
+        self,
+        secret: DesiredSecret | None,
+        versions: Sequence[SecretVersion],
+        document: KvDocument | None,
+    ) -> Approval | NotApproved | None:
+        """Return the approval of the version that preceded the request; None if none waits."""
+        approval: Approval | NotApproved | None
+        damaged = damage_awaiting_approval(secret.name, self.swarm) if secret else None
+        if secret and damaged and document is None:
+            approval = self._approve_unmirrored_version(secret, versions, damaged.identity)
+        elif secret is None or document is None:
+            approval = approval_for(self.terms, versions, self.swarm)
+        elif secret.leased:
+            approval = self._approve_generation(secret, versions, document)
+        else:
+            approval = self._approve_current_version(secret, versions, document)
+        if isinstance(approval, Approval) and self._is_newer_than_request(approval, versions):
+            name = secret.name if secret else versions[0].secret
+            message = f"version {approval.version} of {name} is newer than this request"
+            return NotApproved(message, "repeat the request if you mean that version")
+        return approval
+
+    def _approve_current_version(
+        self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument
+    ) -> Approval | NotApproved | None:
+        _, current = secret.source.current(document, self.swarm.as_of)
+        if not isinstance(current, Identity):
+            return NotApproved(f"{secret.source} has no current version", "write one first")
+        if any(version.identity == current for version in versions):
+            approval = approval_for(self.terms, versions, self.swarm)
+            return approval if approval and approval.covers(current) else None
+        return self._approve_unmirrored_version(secret, versions, current)
+
+    def _approve_unmirrored_version(
+        self, secret: DesiredSecret, versions: Sequence[SecretVersion], current: Identity
+    ) -> Approval | NotApproved | None:
+        terms = self.terms
+        verdict = self.swarm.verdicts.get(secret.name)
+        if verdict and verdict.identity == current and verdict.shape == secret.content.shape:
+            message = f"version {current.version} of {secret.source}: {verdict.message}"
+            if verdict.reason != Reason.CONTENT_DAMAGED:
+                return NotApproved(message, "write a corrected value first")
+            if damage_awaiting_approval(secret.name, self.swarm) and not self.has_no_options:
+                return NotApproved(message, "correct it, or first approve it without any option")
+            terms = replace(terms, damaged=True)
+        if rollback_excluding_write(current, versions, self.swarm.wishes.get(secret.name)):
+            return None
+        return replace(terms, version=current.version, created=current.created)
+
+    def _approve_generation(
+        self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument
+    ) -> Approval | None:
+        path = secret.lease.rotate_on
+        if path and versions and self.terms.outside_windows:
+            rotation = unanswered_rotation_request(path, document, versions[0])
+            if rotation and not self.is_after_request(rotation.created):
+                return approval_of_next_generation(self.terms, versions)
+        return approval_for(self.terms, versions, self.swarm)
+
+    def _is_newer_than_request(self, approval: Approval, versions: Sequence[SecretVersion]) -> bool:
+        if approval.created == NEXT_GENERATION:
+            rotation = self.swarm.wishes.get(versions[0].secret)
+            return rotation is not None and self.is_after_request(rotation.at)
+        # A generation is as old as the request for it.
+        version = next((v for v in versions if approval.covers(v.identity)), None)
+        if version and version.requested:
+            return self.is_after_request(version.requested.created)
+        if version and version.asked and version.asked.do == RequestCommand.ROTATE:
+            return self.is_after_request(version.asked.at)
+        return self.is_after_request(approval.created)

@@ -1,0 +1,30 @@
+"""Detects that a certificate's files hold another chain than its issuer has now."""
+
+from __future__ import annotations
+
+from bridge.decide.context import Context
+from bridge.model.configuration.desired import Content
+from bridge.model.content.payload import fields_used
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import parse_seconds
+from bridge.model.versions.documents import IssuerDocument
+
+
+def has_outdated_ca_chain(version: SecretVersion, content: Content, context: Context) -> bool:
+    """Return whether a file of a certificate holds a chain that Vault has changed since."""
+    source, leased = version.identity.source, version.leased
+    issuer = context.vault.paths.get(source)
+    if not (isinstance(issuer, IssuerDocument) and issuer.chain and leased):
+        return False
+    if leased.chain:
+        has_changed = leased.chain != issuer.chain
+    else:
+        # Earlier releases recorded no chain, but it cannot hold a certificate that is younger.
+        has_changed = issuer.chain_signed > parse_seconds(version.identity.created)
+    if not has_changed:
+        return False
+    mirrored_at = context.memory.event_time(version.id, version.created, context.now)
+    if context.vault.queried_at(source) <= mirrored_at:
+        return False  # the read is older than the certificate, and so may be its chain
+    fields = fields_used(content)
+    return fields is None or "ca_chain" in fields

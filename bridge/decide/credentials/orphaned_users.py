@@ -1,0 +1,151 @@
+"""Report the database users that outlive their lease, because Vault drops them in the wrong place.
+
+1. Each generation records where its role created the user.
+2. If the role drops users in another database of the same MongoDB, a revocation would only spend
+   the lease. It waits until the role is corrected.
+3. If the role has another connection by now, the lease is revoked all the same: that may be the
+   same server, or a copy that has the user too.
+4. Once such a lease is gone, only an operator can drop the user. The generation is marked, and does
+   not end before the operator has removed its Docker secret.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep
+from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains
+from bridge.model.advice.step import Shell, Step
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Owner, Reason
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.user_location import USER_LEFT, UserLocation, user_location_label
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Document, RoleDocument, Unreadable
+
+
+@dataclass(frozen=True, slots=True)
+class RevocationMiss:
+    """The reason why a revocation does not reach a user.
+
+    Attributes:
+        correction: The revocation statement with which it would; None if there is none.
+    """
+
+    why: str
+    correction: str | None = None
+
+
+def revocation_miss_of(version: SecretVersion, vault: VaultView) -> RevocationMiss | None:
+    """Return why revoking a generation's lease now would leave its user; None if it would not."""
+    if version.leased is None or vault.inferred:
+        return None
+    role = _role_of(version, vault)
+    if _is_unanswered(role):
+        return None
+    recorded = UserLocation.read(version.leased.user_place)
+    # Without its role, Vault revokes a lease by the statements that it was issued with.
+    current = UserLocation.read(role.user_place) if isinstance(role, RoleDocument) else recorded
+    original = recorded or current
+    if original is None or current is None:
+        return None
+    if original.connection != current.connection:
+        return RevocationMiss(
+            f"it was created on the connection {original.connection}, and the role's `db_name`"
+            f" has changed to {current.connection}"
+        )
+    if original.created_in == current.dropped_in:
+        return None
+    why = f"it is in the database {original.created_in}, and the role drops users elsewhere"
+    return RevocationMiss(
+        why, original.correct_revocation_statement if isinstance(role, RoleDocument) else None
+    )
+
+
+def awaits_role_correction(version: SecretVersion, context: Context) -> bool:
+    """Return whether an unused generation stays valid until its role is corrected."""
+    miss = revocation_miss_of(version, context.vault)
+    return bool(miss and miss.correction) and version.id not in context.swarm.used_ids
+
+
+def record_user_place(generation: Generation, context: Context) -> Decision:
+    """Record the place of a valid user that has none, as after an upgrade."""
+    version = generation.mirror
+    if version.leased is None or version.leased.user_place or version.is_gone:
+        return EMPTY_DECISION
+    put = user_location_label(_role_of(version, context.vault))
+    if not put:
+        return EMPTY_DECISION
+    why = "the connection of its user is recorded"
+    note = Annotate.for_version(version, reason=Reason.LEASE_KEPT, why=why, put=put)
+    return Decision(chains=independent_chains(note))
+
+
+def orphaned_user_step(generation: Generation, context: Context) -> NextStep | None:
+    """Return the next step of a user that may have outlived its lease; None if there is none."""
+    version = generation.mirror
+    if version.leased is None or not version.leased.lease:
+        return None
+    if why := version.leased.user_left:
+        if version.is_gone:
+            return None  # the operator's word that the user is dropped
+        return NextStep(
+            _DROP_USER_BY_HAND,
+            decision=Decision(holds=(orphaned_user_hold(version, RevocationMiss(why)),)),
+        )
+    if not generation.lease_gone or generation.stage not in (
+        GenerationStage.RETIRING,
+        GenerationStage.VANISHED,
+    ):
+        return None
+    if version.leased.user_place and _is_unanswered(_role_of(version, context.vault)):
+        return NextStep("its role is read again", decision=Decision(ending=True))
+    miss = revocation_miss_of(version, context.vault)
+    if miss is None:
+        return None
+    # A later correction of the role no longer reaches this user.
+    hold = orphaned_user_hold(version, RevocationMiss(miss.why))
+    mark = Annotate.for_version(
+        version, reason=hold.reason, why=hold.message, put={USER_LEFT: miss.why}
+    )
+    return NextStep(
+        _DROP_USER_BY_HAND, decision=Decision(chains=independent_chains(mark), holds=(hold,))
+    )
+
+
+_DROP_USER_BY_HAND = "somebody must drop its user"
+
+
+def orphaned_user_hold(version: SecretVersion, miss: RevocationMiss) -> Hold:
+    """Return the hold of a user that is due for revocation, and that Vault does not drop."""
+    user = f"the user {version.leased.user}" if version.leased else "the user"
+    message = f"{user} of {version.docker_name} may still log in: {miss.why}"
+    if miss.correction:
+        message += f"; its `revocation_statements` must be {miss.correction}"
+        text = f"set the role's `revocation_statements` to {miss.correction}"
+        steps = [Step(text, by=Owner.VAULT)]
+    else:
+        removal = Shell(("docker", "secret", "rm", version.docker_name))
+        steps = [
+            Step(f"drop {user} where it was created, and end its sessions", by=Owner.VAULT),
+            Step("confirm that by removing its Docker secret", removal, then=True),
+        ]
+    return Hold(
+        secret=version.secret,
+        reason=Reason.REVOCATION_FAILED,
+        message=message,
+        cause=Reason.REVOCATION_FAILED,
+        version_id=version.id,
+        steps=tuple(steps),
+    )
+
+
+def _role_of(version: SecretVersion, vault: VaultView) -> Document | Unreadable | None:
+    source = version.lease_role
+    return vault.role(source) if source else None
+
+
+def _is_unanswered(role: Document | Unreadable | None) -> bool:
+    return isinstance(role, Unreadable) and role.is_vault_unavailable

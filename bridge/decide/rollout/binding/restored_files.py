@@ -1,0 +1,90 @@
+"""The steps for a file that deploys take from a service, and that the bridge puts back."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.model.advice.step import Command, Setting, Step, Steps, Write
+from bridge.model.advice.table import GIVE_ALIAS
+from bridge.model.configuration.desired import AskedBy, FileFields
+from bridge.model.swarm.service import Reference
+
+
+def why_service_gets_secret(binding: Binding) -> AskedBy:
+    """Return why a service gets the secret."""
+    mappings = (m for m in binding.target.secret.services if m.service == binding.service.name)
+    return next((mapping.asked_by for mapping in mappings), AskedBy.REFERENCE)
+
+
+def steps_for_restored_file(binding: Binding) -> Steps:
+    """Return the steps that let deploys keep the secret, and those that take it away for good."""
+    first, *others = _steps_to_take_away(binding)
+    take_away = (replace(first, when="the service is to lose the secret", then=False), *others)
+    if not binding.service.stack:
+        return take_away
+    when = "the service still needs the secret"
+    if why_service_gets_secret(binding) == AskedBy.REFERENCE:
+        return (*take_away, *_steps_to_keep(binding, when))  # somebody has begun to take it away
+    # An overview shows only the first step, so that one names both ways.
+    return (*_steps_to_keep(binding, f"{when} (if not, {first.text})"), *take_away)
+
+
+def _steps_to_take_away(binding: Binding) -> list[Step]:
+    """Return the steps after which a service neither has a secret, nor knows a valid value."""
+    name, service = binding.name, binding.service
+    steps = []
+    asked_by = why_service_gets_secret(binding)
+    if asked_by == AskedBy.FILE:
+        edit = f"remove {service.name} from the `services` of {name} or remove that entry"
+        steps.append(Step(f"{edit}, and reload the bridge"))
+    elif asked_by == AskedBy.LABEL:
+        steps.append(Step(f"remove the label that asks for {name} from {service.name}"))
+    # The bridge has put the secret back, and rolls every service whose spec names it.
+    if service.stack:
+        steps.append(Step("deploy the stack again without the secret", then=True))
+    else:
+        steps.append(Step(f"take the secret from {service.name} again", then=True))
+    if binding.target.secret.leased:
+        steps.append(Step("replace the credential that it has had", Command("rotate"), then=True))
+    else:
+        steps.append(Step("replace the value that it has had: write a new one", Write(), then=True))
+    return steps
+
+
+def _steps_to_keep(binding: Binding, when: str) -> Steps:
+    """Return the lines that a stack's file lacks, in YAML's flow style."""
+    secret, files = binding.target.secret, binding.files
+    names = {**secret.names, **dict(secret.aliases)}  # `alias: true` gives the plain names
+    entries, sources = [], []
+    wanted: list[Reference | FileFields] = [*files.references, *files.adds]
+    for file in wanted:
+        source = names.get(file.file, secret.name)
+        sources.append(f"{source}: {{external: true}}")
+        target = file.target or secret.names.get(file.file, secret.name)
+        entries.append(_compose_secret_entry(source, target, file))
+    listed = f"[{', '.join(entries)}]"
+    declared = f"{{{', '.join(dict.fromkeys(sources))}}}"
+    return (
+        Step(
+            f"add it to {binding.service.name} in the stack's file",
+            Setting("secrets", listed),
+            when=when,
+        ),
+        replace(GIVE_ALIAS, then=True),
+        Step("declare it at the top level", Setting("secrets", declared), then=True),
+    )
+
+
+def _compose_secret_entry(source: str, target: str, file: Reference | FileFields) -> str:
+    """Return an entry of a service's ``secrets``, without the fields that have their default."""
+    fields = [f"source: {source}"]
+    if target != source:
+        fields.append(f"target: {json.dumps(target)}")
+    for key, owner in (("uid", file.uid), ("gid", file.gid)):
+        if owner not in (None, "0"):
+            fields.append(f"{key}: {json.dumps(owner)}")
+    if file.mode not in (None, 0o444):
+        fields.append(f"mode: 0{file.mode:o}")
+    return f"{{{', '.join(fields)}}}"

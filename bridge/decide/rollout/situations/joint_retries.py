@@ -1,0 +1,75 @@
+"""Keeps versions that may work only together, such as a certificate and its key, in one update."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.advice.step import Command, Shell, Step, Steps
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import QuarantineCause
+
+
+def with_jointly_retried(names: set[str], rollout: ServiceRollout) -> set[str]:
+    """Return some secrets, with those that an operator retries together with any of them."""
+    requests = {_retried_together_with(rollout.bindings[name]) for name in names} - {()}
+    return names | {
+        name for name, b in rollout.bindings.items() if _retried_together_with(b) in requests
+    }
+
+
+def _retried_together_with(binding: Binding) -> tuple[str, ...]:
+    version = binding.candidate
+    if version is None or version.is_quarantined_for(binding.service.id):
+        return ()
+    request = version.pending_request_for(binding.service.id)
+    return request.together if request else ()
+
+
+def hold_joint_retries(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold each change whose partner is held: alone it would fail again."""
+    ready = {binding.name for binding in rollout.ready}
+    for binding in rollout.ready:
+        if not _retried_together_with(binding) or is_exempt_from(Gate.BAKE, binding):
+            continue  # what cannot wait for another secret's bake does not wait for this either
+        held = with_jointly_retried({binding.name}, rollout) - ready
+        for hold in rollout.holds:
+            if hold.secret in held:
+                message = f"it is retried together with {hold.secret}: {hold.message}"
+                status = Shell(("vault-bridge", "status", hold.secret), only_shows=True)
+                steps = () if hold.waits else (Step(f"see what holds {hold.secret}", status),)
+                yield binding.make_hold(
+                    Reason.WAITING_FOR_TURN, message, waits=hold.waits, steps=steps
+                )
+
+
+def steps_for_joint_retry(rollout: ServiceRollout, name: str) -> Steps:
+    """Return the steps for a failed version if others have failed on the service too; else none."""
+    failed = sorted(
+        each for each, binding in rollout.bindings.items() if _has_newest_failed(binding)
+    )
+    if name not in failed or len(failed) == 1:
+        return ()
+    see_why, *usual = USUAL_STEPS[Reason.ROLL_FAILED]
+    retry = Step(
+        "retry them in one update",
+        Command("retry", secrets=tuple(failed)),
+        when=f"{' and '.join(failed)} work only together, or the service is fixed",
+        then=True,
+    )
+    others = (replace(step, then=False) for step in usual if step.action != Command("retry"))
+    return see_why, retry, *others
+
+
+def _has_newest_failed(binding: Binding) -> bool:
+    target = binding.target
+    if target.secret.leased or not target.mirrors:
+        return False  # a failed generation is followed by a new one
+    newest = target.mirrors[0]
+    has_failed = newest.is_quarantined_for(binding.service.id, QuarantineCause.FAILURE)
+    return has_failed and not target.why_withheld(newest)

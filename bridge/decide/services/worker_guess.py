@@ -1,0 +1,191 @@
+"""Guesses from the lengths of its runs whether a service without a ``kind`` is a worker.
+
+The guess applies without ``guess_workers: false``, and to services with a health check or a port.
+``model/swarm/presumed_kind.py`` has the rule for all others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from math import ceil
+
+from bridge.decide.context import Context
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
+from bridge.model.swarm.task_history import CleanRun, TaskHistory, TaskOutcome
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.labels import UPTIME
+
+IMMEDIATE_EXIT_SECONDS = 5.0
+"""Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
+
+RESTART_TOLERANCE = 10.0
+"""Seconds on top of the restart delay within which a worker's next task must run."""
+
+MIN_TIMER_RESTART_DELAY = 10.0
+"""The shortest restart delay, in seconds, that makes a service look like a timer."""
+
+_SERVER_UPTIME_FACTOR = 1.25
+"""The multiple of a service's runs by which an earlier uptime shows that they are new."""
+
+_MIN_SERVER_UPTIME = 30.0
+"""Seconds up to which no task counts as having stayed up."""
+
+UNFINISHED_RUN_CAP = 2 * IMMEDIATE_EXIT_SECONDS
+"""The most seconds that count of a run which has not finished; later ones may be much shorter."""
+
+
+def guess_usual_run_seconds(
+    history: TaskHistory,
+    context: Context,
+    usual: float,
+    runs: Sequence[CleanRun] | None,
+    up_for: float,
+) -> float:
+    """Return the usual run of a service that seems to be a worker; 0 if it seems to be a server.
+
+    Args:
+        usual: The usual run that it would have as a worker; 0 if no task has exited.
+        runs: The runs that this was measured from; None if it is only the recorded one.
+        up_for: The seconds for which its oldest task has been up.
+    """
+    service = history.service
+    record = context.swarm.latest_record(service)
+    recorded = record.run if record else 0.0
+    if runs is None:
+        return usual
+    if not recorded and (
+        _may_be_a_stopped_server(history) or _is_a_failing_server(history, context, up_for)
+    ):
+        return 0.0
+    if not usual:
+        # No task has exited or stayed up, so the restart delay is all that is known.
+        return (
+            1.0
+            if record is None and is_timer_like(service) and up_for <= UNFINISHED_RUN_CAP
+            else 0.0
+        )
+    if service.looks_like_server and usual < IMMEDIATE_EXIT_SECONDS:
+        return 0.0  # a server that exits at once is in a crash loop, whatever its exit code
+    return 0.0 if _has_outlasted_earlier_runs(service, runs, recorded, up_for) else usual
+
+
+def _may_be_a_stopped_server(history: TaskHistory) -> bool:
+    """Return whether a timer's only exits have ended long lives, as a server's may."""
+    service, runs_by_slot = history.service, history.runs_by_slot()
+    has_exited = any(runs_by_slot)
+    return (
+        is_timer_like(service) and has_exited and not runs_look_like_worker(service, runs_by_slot)
+    )
+
+
+def without_single_long_run(service: Service, runs: Sequence[CleanRun]) -> Sequence[CleanRun]:
+    """Return a slot's runs without a single long life, which may be that of a stopped server."""
+    if service.configured_kind is not None:
+        return runs
+    short = [
+        run for run in runs if run.seconds < max(RECENT_FAILURE_SECONDS, service.restart_delay)
+    ]
+    return short if len(runs) - len(short) == 1 else runs
+
+
+def runs_look_like_worker(service: Service, runs_by_slot: Sequence[Sequence[CleanRun]]) -> bool:
+    """Return whether runs look like a worker's, although nothing is there to compare them with."""
+    if service.looks_like_server or not any(runs_by_slot):
+        return False
+    if is_timer_like(service):
+        return any(without_single_long_run(service, runs) for runs in runs_by_slot)
+    return any(
+        sum(run.seconds >= IMMEDIATE_EXIT_SECONDS for run in runs) > 1 for runs in runs_by_slot
+    )
+
+
+def is_timer_like(service: Service) -> bool:
+    """Return whether a spec has a long restart delay, and neither a health check nor a port."""
+    return has_long_restart_delay(service) and not service.looks_like_server
+
+
+def has_long_restart_delay(service: Service) -> bool:
+    """Return whether a spec has a long restart delay."""
+    return service.restart_delay >= MIN_TIMER_RESTART_DELAY
+
+
+def _has_outlasted_earlier_runs(
+    service: Service, runs: Sequence[CleanRun], recorded: float, up_for: float
+) -> bool:
+    """Return whether the present run is so long that the exits before it were a server's."""
+    longest = max((run.seconds for run in runs), default=recorded)
+    if up_for <= 2 * max(longest, IMMEDIATE_EXIT_SECONDS):
+        return False
+    has_exited_often = len(runs) > 1 or recorded > 0
+    if has_exited_often and not service.looks_like_server:
+        return up_for > RECENT_FAILURE_SECONDS  # the runs of a worker vary with its load
+    return True  # somebody has stopped it once, or it was unhealthy for a while
+
+
+def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) -> bool:
+    """Return whether a service stayed up before, and has runs only through some failure."""
+    service = history.service
+    longest, repeated = _longest_and_repeated_run(history)
+    if not longest:
+        return False
+    uptime = stored_uptime(service, context.swarm)
+    clearly_longer = max(_MIN_SERVER_UPTIME, _SERVER_UPTIME_FACTOR * repeated + RESTART_TOLERANCE)
+    if service.looks_like_server:
+        return max(uptime, longest, up_for) > clearly_longer
+
+    # Without a sign in the spec, it may be a worker whose runs vary with its load.
+    if not repeated:
+        return False
+    if uptime > clearly_longer:
+        return True  # a loop does not become regular by lasting; `kind` settles it
+    return longest > clearly_longer and up_for > RECENT_FAILURE_SECONDS
+
+
+def _longest_and_repeated_run(history: TaskHistory) -> tuple[float, float]:
+    """Return the seconds of the longest run, and the most that two runs of one slot have lasted.
+
+    The former may be a server's uptime, which its first failure has ended.
+    """
+    longest = repeated = 0.0
+    for runs in filter(None, history.runs_by_slot()):
+        *shorter, longest_of_slot = sorted(run.seconds for run in runs)
+        longest = max(longest, longest_of_slot)
+        repeated = max([repeated, *shorter])
+    return longest, repeated
+
+
+def longest_known_uptime(service: Service, context: Context) -> int:
+    """Return the most seconds that a task is known to have stayed up, for a new rollout record."""
+    history = context.swarm.history_of(service)
+    lives = finished_task_lifetimes(history)
+    lives += [context.now - task.seen for task in history.tasks if task.running and task.created]
+    if service.unhealthy_after:
+        for task in history.tasks_with_outcome([TaskOutcome.LOST]):
+            if task.created and task.live:  # its node is down, so its end is unknown
+                lives.append(context.now - task.created - service.restart_delay)
+    return max(stored_uptime(service, context.swarm), ceil(max(lives, default=0.0)))
+
+
+def stored_uptime(service: Service, swarm: SwarmView) -> int:
+    """Return the most seconds that a task has stayed up according to the labels."""
+    record = swarm.latest_record(service)
+    uptime = record.uptime if record else 0
+    for secret in filter(None, map(swarm.secret_by_id.get, service.secret_ids)):
+        with suppress(ValueError):
+            uptime = max(uptime, int(secret.labels.get(UPTIME + service.id, 0)))
+    return uptime
+
+
+def finished_task_lifetimes(history: TaskHistory) -> list[float]:
+    """Return the seconds that each ended task is known to have lived."""
+    service = history.service
+    lives = [run.seconds for runs in history.runs_by_slot() for run in runs]
+    if service.unhealthy_after:
+        # A deploy, a reboot or a kill may just have ended the only task that shows it is a server.
+        stopped = history.tasks_with_outcome(
+            (TaskOutcome.REPLACED, TaskOutcome.LOST, TaskOutcome.CRASHED)
+        )
+        dated = (task for task in stopped if task.created and not task.live)
+        lives += [task.seen - task.created - service.restart_delay for task in dated]
+    return lives

@@ -1,0 +1,82 @@
+"""Gives the holds and notices of the steps beside the rollout their ranks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from bridge.decide.context import Context
+from bridge.decide.decision import Decision
+from bridge.decide.versions.removals import removal_notices
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import Reason, State
+from bridge.model.swarm.view import grouped
+
+_RANK_BY_WARNING = {
+    Reason.OVERDUE: Rank.OVERDUE,
+    Reason.LEASE_UNSTABLE: Rank.LEASE_UNSTABLE,
+    Reason.CONTENT_CHANGED: Rank.CONTENT_CHANGED,
+    Reason.CONTENT_DAMAGED: Rank.CONTENT_DAMAGED,
+}
+"""The notices that a status shows. Others are only for the log, or belong to one service."""
+
+
+def non_rollout_findings(
+    targets: Sequence[SecretTarget],
+    context: Context,
+    *,
+    decision: Decision,
+    leases: Decision,
+    aliases: Decision,
+) -> Iterator[StatusFinding]:
+    """Yield the findings on leases and aliases, and the warnings.
+
+    Args:
+        decision: The sum of all steps, of which ``leases`` and ``aliases`` are two.
+    """
+    for hold in leases.holds:
+        # those have an alarm if a service is in danger
+        if hold.secret not in context.unconfigured_versions:
+            yield hold.as_finding(Rank.LEASE_HELD, State.HELD)
+    for hold in aliases.holds:
+        yield hold.as_finding(Rank.ALIAS_BEHIND)
+    for hold in reversed(decision.holds):  # the newest generation first
+        if hold.reason == Reason.REVOCATION_FAILED:
+            yield hold.as_finding(Rank.UNREVOKED, State.HELD)
+        elif hold.reason == Reason.WISH_REFUSED:
+            yield hold.as_finding(Rank.REQUEST_REFUSED, State.SYNCED)
+    for notice in reversed(aliases.notices):
+        yield notice.as_finding(Rank.ALIAS_WARNING, State.SYNCED)
+    for rank, notice in _warnings(targets, decision.notices, context):
+        yield notice.as_finding(rank, State.SYNCED)
+
+
+def _warnings(
+    targets: Sequence[SecretTarget], notices: Sequence[Hold], context: Context
+) -> Iterator[tuple[Rank, Hold]]:
+    for notice in notices:
+        if notice.reason in _RANK_BY_WARNING:
+            yield _RANK_BY_WARNING[notice.reason], notice
+    # One deploy usually hits several services, and the warning names them all.
+    deploys = grouped((n.secret, n.message) for n in notices if n.reason == Reason.STALE_DEPLOY)
+    for name, messages in deploys.items():
+        message = "; ".join(messages)
+        yield Rank.STALE_DEPLOY, Hold(secret=name, reason=Reason.STALE_DEPLOY, message=message)
+    for notice in removal_notices(targets).values():
+        yield Rank.VERSION_REMOVED, notice
+    for notice in name_clash_notices((target.secret.name for target in targets), context).values():
+        yield Rank.NAME_CLASH, notice
+
+
+def name_clash_notices(names: Iterable[str], context: Context) -> dict[str, Hold]:
+    """Return the holds of tree paths whose name clashes with an existing secret, by name."""
+    secrets = set(names)
+    return {
+        hold.secret: hold for hold in context.unmet if hold.secret in secrets and not hold.service
+    }
+
+
+# Former names, which are released.
+notices_of = name_clash_notices

@@ -1,0 +1,166 @@
+"""The results of a cycle's steps, sorted by the secret that they concern.
+
+Nothing changes these records. They are not frozen only because each cycle builds thousands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.deadlines import CredentialDeadline
+from bridge.decide.credentials.expiry import has_lost_credential
+from bridge.decide.rollout.reporting.unrepaired import withholds_update
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.status.lockouts import dead_credential, is_broken_until_updated
+from bridge.decide.versions.overdue import MaxAgeDeadline
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.conditions import Hold, LeaseCondition
+from bridge.model.cycle.findings import StatusFinding, top_ranked
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.secret_version import SecretVersion
+
+
+@dataclass(slots=True)
+class ServiceOfSecret:
+    """A service that has a secret, or asks for it.
+
+    Attributes:
+        version: The number of the version in its spec; None without one.
+        is_broken_until_updated: Whether it fails, and its spec is damaged or its credential is
+            dead.
+        dead_credential: The version whose loss it has yet to get over, if any.
+    """
+
+    name: str
+    version: int | None
+    asked_by: AskedBy
+    findings: Sequence[StatusFinding]
+    is_broken_until_updated: bool = field(default=False, kw_only=True)
+    dead_credential: SecretVersion | None = field(default=None, kw_only=True)
+
+
+@dataclass(kw_only=True, slots=True)
+class StatusRow:
+    """One row of the status: a secret, or a name that gives none.
+
+    Attributes:
+        target: None if the name is not that of a configured secret.
+        unresolved_hold: The hold of a tree, path or label that gives no secret.
+        non_rollout_findings: The findings of the steps for leases and aliases, and the warnings.
+        alarm: The hold that announces the expiry of a credential in use.
+        outages: By service, the outage of Vault in which any of its credentials may have expired.
+    """
+
+    name: str
+    target: SecretTarget | None = None
+    unresolved_hold: Hold | None = None
+    services: Sequence[ServiceOfSecret] = ()
+    non_rollout_findings: Sequence[StatusFinding] = ()
+    holds: Sequence[Hold] = ()
+    notices: Sequence[Hold] = ()
+    alarm: Hold | None = None
+    deadlines: Sequence[CredentialDeadline] = ()
+    leases: tuple[LeaseCondition, ...] = ()
+    age: MaxAgeDeadline | None = None
+    outages: Mapping[str, Reason] = field(default_factory=dict)
+
+    @property
+    def vault_version(self) -> int | None:
+        """Vault's current version, or the newest generation; None if unknown."""
+        return self.target.vault_version if self.target else None
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the content in use is older than ``max_age``."""
+        return self.age is not None and self.age.notice is not None
+
+    def lasting_holds(self) -> list[Hold]:
+        """Return the holds that do not lift by themselves."""
+        return [hold for hold in self.holds if not hold.waits]
+
+    def holds_on_failing_services(self) -> list[tuple[ServiceOfSecret, Hold]]:
+        """Return the failing services from which a hold keeps an update, each with that hold."""
+        holds = [hold for hold in self.lasting_holds() if withholds_update(hold)]
+        if not holds:
+            return []
+        failing = {
+            u.name: u for u in self.services if top_ranked(u.findings).state == State.DEGRADED
+        }
+        return [(failing[hold.service], hold) for hold in holds if hold.service in failing]
+
+    def is_locked_out(self) -> bool:
+        """Return whether a service has a dead credential, or is not yet up on its replacement."""
+        if has_lost_credential(self.deadlines):
+            return True
+        for user in self.services:
+            if user.dead_credential is None:
+                continue
+            # A service that fails on the replacement, or cannot start, has another problem.
+            is_in_spec = user.dead_credential.identity.version == user.version
+            if is_in_spec or top_ranked(user.findings).state == State.ROLLING:
+                return True
+        return False
+
+    def notices_for(self, reason: Reason) -> list[Hold]:
+        """Return the notices that have a reason."""
+        return [notice for notice in self.notices if notice.reason == reason]
+
+
+def services_of_secret(
+    target: SecretTarget, rollouts: Iterable[ServiceRollout], without: Iterable[ServiceOfSecret]
+) -> list[ServiceOfSecret]:
+    """Return a secret's services, followed by those that ask for it in vain."""
+    secret = target.secret
+    origins = {mapping.service: mapping.asked_by for mapping in secret.services}
+    users = []
+    for rollout in rollouts:
+        name = rollout.service.name
+        current = rollout.bindings[secret.name].current
+        number = current.identity.version if current else None
+        origin = origins.get(name, AskedBy.REFERENCE)
+        findings = rollout.findings[secret.name]
+        is_failing = bool(findings) and rollout.failure_on(secret.name) is not None
+        is_broken = is_failing and is_broken_until_updated(rollout, secret.name)
+        dead = dead_credential(rollout, secret.name)
+        users.append(
+            ServiceOfSecret(
+                name,
+                number,
+                origin,
+                findings,
+                is_broken_until_updated=is_broken,
+                dead_credential=dead,
+            )
+        )
+    served = {user.name for user in users}
+    return users + [user for user in without if user.name not in served]
+
+
+def unserved_services(
+    holds: Iterable[Hold], context: Context
+) -> Mapping[str, Sequence[ServiceOfSecret]]:
+    """Return the services that are missing, or whose label cannot be satisfied, by secret name."""
+    unserved = [(hold, AskedBy.FILE) for hold in holds if hold.reason == Reason.SERVICE_MISSING]
+    unserved += [(hold, AskedBy.LABEL) for hold in context.unmet if hold.service]
+    by_secret: dict[str, list[ServiceOfSecret]] = {}
+    for hold, origin in unserved:
+        user = ServiceOfSecret(hold.service, None, origin, [hold.as_finding(Rank.CHANGE_HELD)])
+        by_secret.setdefault(hold.secret, []).append(user)
+    return by_secret
+
+
+def with_hand_made_services(
+    users: Sequence[ServiceOfSecret], reports: Iterable[Hold]
+) -> Sequence[ServiceOfSecret]:
+    """Add the services that have a secret only as a hand-made Docker secret.
+
+    Args:
+        reports: The secret's holds and notices.
+    """
+    names = {report.service for report in reports if report.reason == Reason.HAND_MADE_IN_USE}
+    names.difference_update(user.name for user in users)
+    return [*users, *(ServiceOfSecret(name, None, AskedBy.REFERENCE, ()) for name in sorted(names))]

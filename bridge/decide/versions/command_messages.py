@@ -1,0 +1,325 @@
+"""Compose the warnings and explanations that an operator's command prints."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import chain
+
+from bridge.decide.versions.commands import (
+    cancelled_commands,
+    is_rolled_back,
+    merge_with_pending,
+    quarantined_by_operator_for,
+    quarantines_lifted_by,
+    requested_rollback_target,
+    versions_left_manually,
+)
+from bridge.decide.versions.held_by_release import held_by_failed_release
+from bridge.decide.versions.sealing import versions_that_sealed_vault
+from bridge.model.advice.spelling import RequestChannel
+from bridge.model.stored.history import VersionHistory
+from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.source import HAND_MADE_VERSION
+
+
+def command_warnings(
+    name: str,
+    request: OperatorRequest,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    *,
+    spelling: RequestChannel = RequestChannel.SHELL,
+) -> Iterator[str]:
+    """Yield warnings about the requests that a command cancels, and its surprising effects.
+
+    Args:
+        name: Name of the secret.
+        versions: Its mirrored versions, newest first.
+        swarm: The swarm before the request was written.
+    """
+    pending = swarm.wishes.get(name)
+    for command in cancelled_commands(request, pending):
+        yield f"This cancels `{command}` of {name}, which no bridge had carried out yet."
+    pause = pause_of(swarm.pauses, name)
+    if pause and request.do not in (
+        RequestCommand.RESUME,
+        RequestCommand.ROLLBACK,
+        RequestCommand.FORGET,
+    ):
+        resume = spelling.resume(name, swarm.pauses)
+        effect = (
+            "No new credential is made"
+            if request.do == RequestCommand.ROTATE
+            else "No service is rolled"
+        )
+        yield f"{name} is {pause.text}. {effect} before {resume}."
+    if request.do == RequestCommand.ROTATE and request.at_once and not request.first:
+        yield from _down_node_warnings(name, versions, swarm)
+    if request.do == RequestCommand.ROLLBACK:
+        yield from _rollback_warnings(requested_rollback_target(versions, request), swarm)
+        yield from _former_issuer_warnings(requested_rollback_target(versions, request), versions)
+    elif request.do in (RequestCommand.RESUME, RequestCommand.RETRY):
+        yield from describe_remaining_quarantine(request, versions, swarm, spelling=spelling)
+
+
+def describe_rollback(
+    name: str, request: OperatorRequest, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> str:
+    """Describe the effect of a ``rollback``; services may all have that version already."""
+    rollback_target = requested_rollback_target(versions, request)
+    subject = (
+        request.secret if request.to == HAND_MADE_VERSION else f"version {request.to} of {name}"
+    )
+    used = {version.id for version in versions if version.id in swarm.services_by_secret}
+    if rollback_target and used == {rollback_target.id}:
+        return (
+            f"Services have {subject} already, and stay there."
+            " Another `rollback` goes further back."
+        )
+    return f"Services will be rolled back to {subject} and stay there."
+
+
+def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmView) -> str:
+    """Describe the effect of a ``retry``; empty if there is nothing to retry.
+
+    A failed version is not rolled out again if there is a newer one, such as a correction.
+    """
+    if resumed := sorted(service.name for _, service in held_by_failed_release(versions, swarm)):
+        return (
+            f"{name} will be retried. That resumes the unfinished release of {', '.join(resumed)},"
+            " which `docker service rollback` then no longer undoes."
+        )
+    if retry_moves_a_service(versions, swarm):
+        return f"What failed of {name} will be retried."
+    newest = next(filter(_is_usable_after_retry, versions), None)
+    if newest is None or not any(map(_is_retried, versions)):
+        return ""
+    return (
+        f"There is nothing to retry, since {newest.docker_name} is not set aside for a failure."
+        " This only clears the marks of earlier failures."
+    )
+
+
+def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+    """Return whether a ``retry`` would give some service the newest usable version."""
+    if any(versions_that_sealed_vault(versions, swarm)):
+        return True  # it ends the hold of Vault's own service
+    if any(held_by_failed_release(versions, swarm)):
+        return True
+    newest = next(filter(_is_usable_after_retry, versions), None)
+    return (newest is not None and _is_retried(newest)) or bool(
+        versions_left_manually(versions, swarm)
+    )
+
+
+def _is_retried(version: SecretVersion) -> bool:
+    return bool(version.blocked or quarantines_lifted_by(version, RequestCommand.RETRY))
+
+
+def _is_usable_after_retry(version: SecretVersion) -> bool:
+    return not version.is_quarantined_for_all or "" in quarantines_lifted_by(
+        version, RequestCommand.RETRY
+    )
+
+
+def _down_node_warnings(
+    name: str, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[str]:
+    """Warn that tasks on a node that is down delay an immediate revocation."""
+    if any(task.lost for version in versions for task in swarm.tasks_by_secret.get(version.id, ())):
+        yield (
+            "Tasks on a node that is down still have one of its credentials, which stays valid for"
+            " `lease.overlap_max` at most, or until the node is back or removed."
+            f" `vault-bridge rotate {name} --revoke-first` revokes it now."
+        )
+
+
+def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:
+    """Yield the reasons why services may fail on the rollback target."""
+    if version is None:
+        return
+    if version.quarantined:
+        why = next(VersionHistory(version).quarantines_and_blocks()).why
+        service_names = _service_names(version.quarantined_for, swarm)
+        yield (
+            f"{version.docker_name} was set aside for {service_names}, and is used there again: "
+            f"{why}."
+        )
+    elif version.has_failed:
+        yield f"A service has failed on {version.docker_name}, and it has not proved good since."
+    if version.declared_unused:
+        yield (
+            f"{version.docker_name} has been reported as no longer used since"
+            f" {version.declared_unused}: make sure that its value is still valid."
+        )
+    if version.deletion:
+        yield (
+            f"{version.docker_name} is {version.deletion} in Vault, so somebody may want nobody to"
+            " have it: make sure that its value is still valid, and has not leaked."
+        )
+
+
+def _former_issuer_warnings(
+    version: SecretVersion | None, versions: Sequence[SecretVersion]
+) -> Iterator[str]:
+    """Warn of a certificate whose issuer was replaced."""
+    if (
+        version
+        and version.leased
+        and versions[0].leased
+        and version.leased.issuer != versions[0].leased.issuer
+    ):
+        yield f"{version.docker_name} is of a former issuer: make sure that clients still trust it."
+
+
+def describe_remaining_quarantine(
+    request: OperatorRequest,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    *,
+    spelling: RequestChannel = RequestChannel.SHELL,
+) -> Iterator[str]:
+    """Yield why the newest version stays withheld or quarantined, with the command to lift it."""
+    newest = next((version for version in versions if not version.outlived), None)
+    if newest is None:
+        return
+    if newest.deletion:
+        yield f"{newest.docker_name} is {newest.deletion} in Vault: no further service gets it."
+    request = merge_with_pending(request, swarm.wishes.get(newest.secret))
+    released = frozenset[str]().union(
+        *(quarantines_lifted_by(newest, queued.do) for queued in (request, *request.then))
+    )
+    remaining = newest.quarantined_for - released
+    failed = remaining - quarantined_by_operator_for(newest)
+    if failed:
+        yield (
+            f"{newest.docker_name} stays set aside for {_service_names(failed, swarm)} after a"
+            f" failure: {spelling.command('retry', newest.secret)} tries it again."
+        )
+    if len(failed) < len(remaining):
+        yield (
+            f"{newest.docker_name} stays set aside by an operator:"
+            f" {spelling.command('resume', newest.secret)} releases it."
+        )
+
+
+def _service_names(service_ids: Collection[str], swarm: SwarmView) -> str:
+    """Return the names of the services that a version is quarantined for, as text."""
+    service_by_id = swarm.service_by_id
+    if "" in service_ids:
+        return "all services"
+    names = {
+        service_by_id[service_id].name if service_id in service_by_id else "a removed service"
+        for service_id in service_ids
+    }
+    return ", ".join(sorted(names))
+
+
+@dataclass(frozen=True, slots=True)
+class ResumeEffect:
+    """The effect of a ``resume``.
+
+    Attributes:
+        said: The lines to print for the operator.
+        pauses: Names of the pauses that are lifted; "" is the pause of all secrets.
+        released: Names of the secrets whose rollbacks are undone.
+    """
+
+    said: tuple[str, ...]
+    pauses: tuple[str, ...] = ()
+    released: tuple[str, ...] = ()
+
+
+def resume_effect(
+    name: str,
+    request: OperatorRequest,
+    by_secret: Mapping[str, Sequence[SecretVersion]],
+    swarm: SwarmView,
+    *,
+    spelling: RequestChannel = RequestChannel.SHELL,
+) -> ResumeEffect:
+    """Return the pauses or rollbacks that ``resume`` lifts, and the lines to print.
+
+    Args:
+        name: Name of the secret; empty for all.
+        by_secret: The mirrored versions of each such secret, newest first.
+        swarm: The swarm before the request was written.
+    """
+    rolled_back = tuple(
+        n for n, versions in by_secret.items() if is_rolled_back(versions, swarm.wishes.get(n))
+    )
+    quarantined = _releasable_names(chain.from_iterable(by_secret[n] for n in rolled_back))
+    paused = pause_of(swarm.pauses, name) if name else swarm.pauses
+    state_is_lost = not swarm.has_state and any(by_secret.values())  # this holds like a pause
+    if paused or state_is_lost:
+        # Rollbacks stay in force: the pause may hold the very one that the operator waits for.
+        rollbacks = _rollback_lines(name, rolled_back, quarantined, spelling)
+        lines = (_pause_line(name, swarm, spelling), *rollbacks)
+        return ResumeEffect(lines, pauses=tuple(n for n in swarm.pauses if name in ("", n)))
+    if rolled_back:
+        summary = _pause_line(name, swarm, spelling)
+        if quarantined:
+            summary = f"No longer set aside by an operator: {quarantined}."
+        warnings: list[str] = []
+        for secret_name in rolled_back:
+            warnings += command_warnings(
+                secret_name, request, by_secret[secret_name], swarm, spelling=spelling
+            )
+        return ResumeEffect((summary, *warnings), released=rolled_back)
+    if not name:
+        return ResumeEffect(("No secret is paused or rolled back.",))
+    stays = describe_remaining_quarantine(request, by_secret[name], swarm, spelling=spelling)
+    return ResumeEffect((f"{name} is neither paused nor rolled back.", *stays))
+
+
+def _releasable_names(versions: Iterable[SecretVersion]) -> str:
+    """Return the names of the Docker secrets that ``resume`` may release."""
+    return ", ".join(
+        version.docker_name
+        for version in versions
+        if quarantines_lifted_by(version, RequestCommand.RESUME)
+    )
+
+
+def _pause_line(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
+    """Say whether rollouts continue; a pause of all secrets cannot be lifted for only one."""
+    if not swarm.has_state:
+        return (
+            "The rolls of all secrets continue."
+            " The state config was gone: repeat any `pause` that it had."
+        )
+    if name and "" in swarm.pauses:
+        resume = spelling.command("resume")
+        return f"All secrets are still {swarm.pauses[''].text}; {resume} lifts the pause."
+    return f"The rolls of {name or 'all secrets'} continue."
+
+
+def _rollback_lines(
+    name: str, rolled_back: Sequence[str], quarantined: str, spelling: RequestChannel
+) -> tuple[str, ...]:
+    """Describe the rollbacks that stay in force after a pause is lifted.
+
+    Args:
+        rolled_back: Names of the secrets that are rolled back.
+        quarantined: Names of the quarantined Docker secrets; empty if the rollback is still
+            pending.
+    """
+    if not rolled_back:
+        return ()
+    stays = f" Still set aside: {quarantined}." if quarantined else ""
+    command = spelling.command("resume", name)
+    return (
+        f"The rollback of {', '.join(rolled_back)} goes on.{stays} Another {command} undoes it.",
+    )
+
+
+# Former names, which are released.
+cautions = command_warnings
+way_back = describe_rollback
+what_is_retried = describe_retry
+what_stays = describe_remaining_quarantine
+Resumption = ResumeEffect
+resumption = resume_effect

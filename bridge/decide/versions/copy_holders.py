@@ -1,0 +1,173 @@
+"""Choose the versions whose labels are copied, and the Docker secrets that keep the copies.
+
+``model/stored/copies.py`` says what the copies are for. Each costs writes, so a KV secret with one
+file and no alias has none unless its newest version is set aside.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.stored.alias import Alias, write_foreign_labels
+from bridge.model.stored.copies import LabelCopy, latest_copies, write_copy
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.labels import (
+    BLOCKED,
+    COPY,
+    DEPLOY,
+    FOREIGN_LABELS,
+    NO_TASK,
+    PREFIX,
+    RESTARTS,
+    ROLL,
+    UPTIME,
+    WAS_UP,
+)
+
+COPIED_LABEL_PREFIXES = (COPY, FOREIGN_LABELS)
+"""The prefixes of the labels that a Docker secret keeps for others."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CopyHolders:
+    """The Docker secrets of one secret, and the labels that they should keep for each other.
+
+    Attributes:
+        versions: Its versions, newest first.
+        existing: Its versions, files and aliases that the engine has.
+        in_specs: Ids of those that a spec names.
+        in_state_config: The copies of its versions that the state config has, by version id.
+    """
+
+    name: str
+    versions: Sequence[SecretVersion]
+    existing: Sequence[DockerSecret]
+    in_specs: Collection[str]
+    in_state_config: Mapping[str, LabelCopy]
+
+    @cached_property
+    def _aliases(self) -> list[Alias]:
+        return [alias for secret in self.existing if (alias := Alias.read(secret))]
+
+    @cached_property
+    def holder_ids(self) -> set[str]:
+        """Ids of the keepers: the Docker secrets that a spec names, or may name next."""
+        ids = {*self.in_specs, *(alias.id for alias in self._aliases)}
+        left = [version for version in self.versions if not version.removed]
+        good = [version for version in left if version.is_rollout_complete]
+        for version in (*left[:1], *good[:1]):
+            ids.update(file.id for file in version.available_files.values())
+        return ids
+
+    @cached_property
+    def copies(self) -> dict[str, str]:
+        """The labels that each keeper should have, apart from the copy of itself."""
+        copied = [version for version in self.versions if self._is_copied(version)]
+        return {label: text for version in copied for label, text in self.copy_of(version).items()}
+
+    @cached_property
+    def copies_for_state_config(self) -> dict[str, str]:
+        """The labels that the state config should have, since no spec protects any keeper."""
+        if self.in_specs:
+            return {}
+        copied = [version for version in self.versions if self._is_irreplaceable(version)]
+        if self.versions and self.versions[0].quarantined:
+            copied += [v for v in self.versions if v.is_rollout_complete][:1]  # for the alias
+        return {label: text for version in copied for label, text in self.copy_of(version).items()}
+
+    def _is_irreplaceable(self, version: SecretVersion) -> bool:
+        if version.removed:
+            return True  # it stays until it is pruned
+        leased, source = version.leased, version.identity.source
+        if leased and not leased.ended and (source.revokes or not leased.retiring):
+            return True  # it has yet to be renewed or revoked
+        # The newest number must not be used again, nor a failed value be tried again.
+        return version == self.versions[0] and bool(leased or version.quarantined)
+
+    def _is_copied(self, version: SecretVersion) -> bool:
+        if self._is_irreplaceable(version):
+            return True
+        if any(part.id in self.holder_ids for part in version.parts.values()):
+            return True  # a spec may name some of its files, and not the one with the labels
+        if any(alias.version_id == version.id for alias in self._aliases):
+            return True
+        # A deploy may leave an alias as the only Docker secret, so it knows the rollback target.
+        good = [v for v in self.versions if v.is_rollout_complete]
+        return bool(self._aliases) and version in good[:2]
+
+    def copy_of(self, version: SecretVersion) -> dict[str, str]:
+        """Return the label with a version's copy; none for an adopted alias, which is its own."""
+        secret = version.read_from
+        if secret is None or Alias.read(secret):
+            return {}
+        if isinstance(secret, LabelCopy):
+            return {COPY + version.id: write_copy(secret)}
+        labels = _copied_labels(version, secret.labels)
+        copy = LabelCopy(secret.id, secret.name, secret.created, labels, secret.template_driver)
+        if latest := self._latest_copies.get(version.id):
+            copy = replace(copy, revision=latest.revision)
+            if copy != latest:
+                copy = replace(copy, revision=latest.revision + 1)
+        return {COPY + version.id: write_copy(copy)}
+
+    @cached_property
+    def _latest_copies(self) -> Mapping[str, LabelCopy]:
+        latest = latest_copies(secret.labels for secret in self.existing)
+        for version_id, copy in self.in_state_config.items():
+            if version_id not in latest or latest[version_id].revision < copy.revision:
+                latest[version_id] = copy
+        return latest
+
+    def label_writes(self) -> Iterator[Annotate]:
+        """Yield the writes that are due. Keepers come first, so that no last copy is dropped."""
+        for secret in sorted(self.existing, key=lambda secret: secret.id not in self.holder_ids):
+            present = labels_held_for_others(secret.labels)
+            wanted = self._wanted_labels(secret, present)
+            if wanted != present:
+                yield Annotate(
+                    secret=self.name,
+                    secret_id=secret.id,
+                    docker_name=secret.name,
+                    reason=Reason.SUPERSEDED,
+                    why="it keeps copies of the labels that a clean-up of the swarm would remove",
+                    put=wanted,
+                    drop=frozenset(present.keys() - wanted.keys()),
+                )
+
+    def _wanted_labels(self, secret: DockerSecret, present: Mapping[str, str]) -> dict[str, str]:
+        if secret.id not in self.holder_ids:
+            return {}
+        wanted = {label: text for label, text in self.copies.items() if label != COPY + secret.id}
+        # The labels that others had put on a missing alias wait for its successor.
+        wanted |= {
+            label: text for label, text in present.items() if label.startswith(FOREIGN_LABELS)
+        }
+        for alias in filter(Alias.read, self.existing):
+            wanted.pop(FOREIGN_LABELS + alias.name, None)
+            if alias is not secret and (others := write_foreign_labels(alias.labels)):
+                wanted[FOREIGN_LABELS + alias.name] = others
+        return wanted
+
+
+def labels_held_for_others(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the labels that a Docker secret keeps for others."""
+    return {
+        label: text for label, text in labels.items() if label.startswith(COPIED_LABEL_PREFIXES)
+    }
+
+
+def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
+    # The records of rollouts change often. A spec protects them, unless it names only a part.
+    keeps_records = version.parts and not version.is_rollout_complete
+    records = (ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP, NO_TASK)
+    skipped = COPIED_LABEL_PREFIXES if keeps_records else (*COPIED_LABEL_PREFIXES, *records)
+    return {
+        label: text
+        for label, text in labels.items()
+        if label.startswith(PREFIX) and not label.startswith(skipped)
+    }

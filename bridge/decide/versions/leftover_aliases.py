@@ -1,0 +1,29 @@
+"""Find the aliases that alone keep a value in use, and word their removal.
+
+The bridge never removes an alias for good: it cannot see which stack files name it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from bridge.model.advice.step import Shell, Step
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+
+
+def leftover_aliases(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[str]:
+    """Return the names of the versions' aliases; none while a spec or a task has any version."""
+    names: set[str] = set()
+    for version in versions:
+        if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:
+            return []
+        aliases = swarm.aliases_of(version.instance, version.secret)
+        names.update(alias.name for alias in aliases if alias.version_id == version.id)
+    return sorted(names)
+
+
+def alias_removal_step(names: Sequence[str]) -> Step:
+    """Return the step that removes leftover aliases."""
+    remove = Shell(("docker", "secret", "rm", *names))
+    return Step("remove the alias", remove, when="no stack file names it")

@@ -1,0 +1,72 @@
+"""Words steps for a reader with a shell on the swarm."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from bridge import encode
+from bridge.model.advice.step import SERVICE, Command, Setting, Shell, Step, Undelete, Write
+
+
+def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -> str:
+    """Return steps as sentences, without the last full stop.
+
+    Args:
+        name, service: The words for the secret and the affected service in commands.
+    """
+    return steps_as_paragraph(steps, lambda step: operator_sentence(step, name, service))
+
+
+def steps_as_paragraph(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
+    """Return the sentences of ``linked_sentences`` as one paragraph, without the last full stop."""
+    return ". ".join(linked_sentences(steps, sentence_of))
+
+
+def linked_sentences(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> list[str]:
+    """Return the sentence of each step, linked to the one before by "Then" or "Or"."""
+    sentences: list[str] = []
+    for step in steps:
+        link = "Then " if step.then else "Or "
+        sentences.append((link if sentences else "") + sentence_of(step))
+    return sentences
+
+
+def operator_sentence(step: Step, name: str, service: str) -> str:
+    """Return the sentence of one step."""
+    match step.action:
+        case Command() as command:
+            return step_sentence(step, _command_line(command, name))
+        case Shell(words):
+            line = encode.shell(*(service if w == SERVICE and service else w for w in words))
+            return step_sentence(step, line)
+        case Setting(key, value):
+            return step_sentence(step, f"{key}: {value}" if value else key)
+        case Undelete():
+            return step_sentence(step, "vault kv undelete")
+        case Write():
+            return step_sentence(step, suffix=" to Vault")
+        case _:
+            return step_sentence(step)
+
+
+def step_sentence(step: Step, code: str | None = None, *, suffix: str = "") -> str:
+    """Return a step's purpose and condition, followed by the code that carries it out."""
+    text = step.text + suffix
+    if step.when:
+        text += f", if {step.when}"
+    if code:
+        text += f": `{code}`"
+    if step.page:
+        text += f" (docs/{step.page.partition('#')[0]})"
+    return text
+
+
+def _command_line(command: Command, name: str) -> str:
+    words = ["vault-bridge", command.name]
+    if not command.for_all:
+        words += command.secrets or [name]
+    if command.to is not None:
+        words += ["--to", str(command.to)]
+    if command.flag:
+        words.append(f"--{command.flag}")
+    return encode.shell(*words)

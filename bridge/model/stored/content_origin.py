@@ -1,0 +1,52 @@
+"""The label that links a version to the rotation that introduced its content.
+
+A write to another field of the path creates a version with the same bytes. ``wait`` must still
+confirm the earlier rotation, whose Docker secret may have been pruned by then.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass
+
+from bridge.errors import PARSE_ERRORS
+from bridge.model.text.times import parse_nanoseconds
+
+
+@dataclass(frozen=True, slots=True)
+class ContentOrigin:
+    """The first of a run of consecutive versions with equal content.
+
+    Attributes:
+        created: Vault's ``created_time`` of that version.
+        rotated: Whether that version is known to have replaced a different value.
+        through: The last version of the run that was mirrored before its rotation was confirmed.
+            Later ones are no part of that rotation. None in an older bridge's label.
+    """
+
+    version: int
+    created: str
+    rotated: bool = False
+    through: int | None = None
+
+    def write(self) -> str:
+        """Return the label's value."""
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def read(cls, text: str) -> ContentOrigin | None:
+        """Parse the label's value; return None if it is empty or damaged."""
+        if not text:
+            return None
+        try:
+            label = json.loads(text)
+            parse_nanoseconds(label["created"])
+            rotated = label.get("rotated") is True
+            through = None if label.get("through") is None else int(label["through"])
+            return cls(int(label["version"]), label["created"], rotated, through)
+        except PARSE_ERRORS:
+            return None
+
+
+# Former names, which are released.
+Since = ContentOrigin

@@ -1,0 +1,108 @@
+"""Refusals that the state config stores for processes that did not observe them.
+
+A ``ContentVerdict`` refuses a version's content, which is then not read again. A ``RefusedWrite``
+records a write that a server rejects, which is retried; its label is named ``trouble``.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+
+from bridge.errors import PARSE_ERRORS
+from bridge.model.reasons import Reason
+from bridge.model.text.masking import mask_stored_text
+from bridge.model.versions.labels import read_source, source_label
+from bridge.model.versions.source import Identity
+
+
+@dataclass(frozen=True, slots=True)
+class ContentVerdict:
+    """The refusal of a version's content. The value is not read from Vault again.
+
+    This is not the verdict on a failed rollout, which is stored as a ``Quarantine``. It is also
+    unrelated to the ``ContentVerdict`` classes of ``evidence.chain`` and ``report.vault_status``.
+
+    Attributes:
+        shape: The ``Content.shape`` that was refused. A different shape gets a new attempt.
+        message: The error, which names fields but quotes no value.
+    """
+
+    identity: Identity
+    shape: str
+    reason: Reason
+    message: str
+
+    def write(self) -> str:
+        """Return the label's value."""
+        return json.dumps(
+            {
+                "version": self.identity.version,
+                "created": self.identity.created,
+                "path_created": self.identity.path_created,
+                "source": source_label(self.identity.source),
+                "shape": self.shape,
+                "reason": self.reason,
+                "message": self.message,
+            },
+            ensure_ascii=False,
+        )
+
+    @classmethod
+    def read(cls, text: str) -> ContentVerdict | None:
+        """Parse the label's value; return None if it is damaged."""
+        try:
+            raw = json.loads(text)
+            source = read_source(raw["source"])
+            identity = Identity(source, raw["path_created"], int(raw["version"]), raw["created"])
+            return cls(identity, raw["shape"], Reason(raw["reason"]), raw["message"])
+        except PARSE_ERRORS:
+            return None
+
+
+@dataclass(frozen=True, slots=True)
+class RefusedWrite:
+    """A write that a server keeps refusing.
+
+    Attributes:
+        at: When it was first refused, RFC 3339.
+        services: Names of the services whose update is refused; empty for the whole secret.
+    """
+
+    reason: Reason
+    message: str
+    at: str
+    services: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        # Earlier releases stored messages unmasked (I6). New messages are masked the same way, or
+        # they would differ from their own label and be rewritten in every cycle.
+        object.__setattr__(self, "message", mask_stored_text(self.message))
+
+    @property
+    def text(self) -> str:
+        """The message, with the time of the first refusal."""
+        return f"{self.message} (since {self.at})"
+
+    def write(self) -> str:
+        """Return the label's value."""
+        raw: dict[str, object] = {"reason": self.reason, "message": self.message, "at": self.at}
+        if self.services:
+            raw["services"] = self.services
+        return json.dumps(raw, ensure_ascii=False)
+
+    @classmethod
+    def read(cls, text: str) -> RefusedWrite | None:
+        """Parse the label's value; return None if it is damaged."""
+        try:
+            raw = json.loads(text)
+            services = tuple(str(name) for name in raw.get("services", ()))
+            message, at = str(raw["message"]), str(raw["at"])
+            return cls(Reason(raw["reason"]), message, at, services)
+        except PARSE_ERRORS:
+            return None
+
+
+# Former names, which are released.
+Verdict = ContentVerdict
+Refusal = RefusedWrite

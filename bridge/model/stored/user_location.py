@@ -1,0 +1,61 @@
+"""The place where a database role creates its users, and the one where it drops them.
+
+Vault revokes a lease by the role as it is then, and a user that it does not find is no error.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass
+
+from bridge.model.versions.documents import Document, RoleDocument, Unreadable
+from bridge.model.versions.labels import PREFIX
+
+USER_LOCATION = f"{PREFIX}user_place"
+USER_LEFT = f"{PREFIX}user_left"
+
+
+@dataclass(frozen=True, slots=True)
+class UserLocation:
+    """The part of a role that says where its users are.
+
+    Attributes:
+        connection: The role's ``db_name``.
+        created_in, dropped_in: For MongoDB: the ``db`` of its creation and revocation statements.
+    """
+
+    connection: str
+    created_in: str | None = None
+    dropped_in: str | None = None
+
+    @property
+    def drops_in_wrong_database(self) -> bool:
+        """Whether the role drops users in another database than the one where it creates them."""
+        return self.created_in != self.dropped_in
+
+    @property
+    def correct_revocation_statement(self) -> str:
+        """The revocation statement that finds a user of MongoDB."""
+        return json.dumps({"db": self.created_in})
+
+    def write(self) -> str:
+        """Return the label's value."""
+        return json.dumps({key: value for key, value in asdict(self).items() if value is not None})
+
+    @classmethod
+    def read(cls, text: str) -> UserLocation | None:
+        """Parse the label's value; None if it is empty or damaged."""
+        if not text:
+            return None
+        try:
+            stored = json.loads(text)
+            return cls(stored["connection"], stored.get("created_in"), stored.get("dropped_in"))
+        except (KeyError, TypeError, ValueError):
+            return None
+
+
+def user_location_label(role: Document | Unreadable | None) -> dict[str, str]:
+    """Return the label for a user that a role creates now; none if it is no database role."""
+    if isinstance(role, RoleDocument) and role.user_place:
+        return {USER_LOCATION: role.user_place}
+    return {}

@@ -1,0 +1,101 @@
+"""Corrects a read of the swarm by its ended tasks, where the engine's own fields mislead."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from bridge.model.swarm.service import Service, ServiceMode, Task
+from bridge.model.swarm.slots import slots_with
+
+_WANTED_STATES = frozenset(("ready", "running"))
+
+
+def with_finish_times_corrected(tasks: Sequence[Task]) -> list[Task]:
+    """Date each task that exited or failed no later than the creation of its successor.
+
+    An engine that restarts reports its ended tasks again, with the present time. A task that Swarm
+    stops keeps its time, since an update creates the successor first.
+    """
+    finished = [task for task in tasks if _exited_or_failed(task)]
+    if not finished:
+        return list(tasks)
+
+    dated = {}
+    for slot in slots_with(finished, tasks):
+        for position, task in enumerate(slot[:-1]):
+            if not _exited_or_failed(task):
+                continue
+            later = slot[position + 1 :]
+            # A task may outlive those of a `start-first` update that failed beside it.
+            restarts = (other for other in later if other.has_spec_of(task))
+            successor = next(restarts, later[0])
+            if task.created < successor.created < task.seen:
+                dated[task.id] = replace(task, seen=successor.created)
+    return [dated.get(task.id, task) for task in tasks]
+
+
+def _exited_or_failed(task: Task) -> bool:
+    return task.should_stop and (task.failed or task.exited_with_0)
+
+
+def with_completed_marked(
+    services: Sequence[Service | None], tasks: Iterable[Task]
+) -> list[Service | None]:
+    """Mark the services whose latest task in each slot has exited with 0, and is not restarted."""
+    latest: dict[str, dict[tuple[int, str], Task]] = {
+        s.id: {} for s in services if s and s.may_complete
+    }
+    relevant = (task for task in tasks if task.service_id in latest)
+    for task in sorted(
+        relevant, key=lambda task: (task.live and not task.is_stranded_on_lost_node, task.seen)
+    ):
+        latest[task.service_id][task.slot_key] = task
+    return [
+        replace(s, completed=True) if s and _have_completed(latest.get(s.id, {}).values()) else s
+        for s in services
+    ]
+
+
+def _have_completed(latest: Iterable[Task]) -> bool:
+    """Return whether tasks have all exited with 0, apart from those that left with their node."""
+    counted = (
+        t
+        for t in latest
+        if t.exited_with_0 or not (t.was_stopped_externally or t.is_stranded_on_lost_node)
+    )
+    return {task.state for task in counted} == {"complete"}
+
+
+def with_nodes_counted(
+    services: Sequence[Service | None], tasks: Iterable[Task]
+) -> list[Service | None]:
+    """Return the services, the global ones with the number of nodes that should run a task.
+
+    The engine counts the tasks that it currently wants running. It wants none while each waits to
+    start: after a crash for ``RestartPolicy.Delay``, and after ``MaxAttempts`` forever. A service
+    that crashes on every node would seem to be scaled to 0.
+    """
+    global_services = {s.id: s for s in services if s and s.kind == ServiceMode.GLOBAL}
+    global_tasks = [task for task in tasks if task.service_id in global_services]
+    global_tasks.sort(key=lambda task: (task.desired_state in _WANTED_STATES, task.seen))
+    latest = {(task.service_id, task.node or task.id): task for task in global_tasks}
+    count = Counter(
+        service_id
+        for (service_id, _), task in latest.items()
+        if _should_run(task, global_services[service_id])
+    )
+    return [
+        replace(s, desired_tasks=count[s.id]) if s and s.id in global_services else s
+        for s in services
+    ]
+
+
+def _should_run(latest: Task, service: Service) -> bool:
+    """Return whether a node should run a task of a global service, judging by its latest task."""
+    # A server that the engine stops as unhealthy may exit with 0, and `on-failure` leaves it so.
+    was_stopped = latest.exited_with_0 and service.unhealthy_after > 0 and not service.runs_once
+    has_failed = (latest.failed or was_stopped) and not latest.lost
+    given_up = has_failed and service.secret_ids <= latest.secret_ids
+    return latest.desired_state in _WANTED_STATES or given_up

@@ -1,0 +1,40 @@
+"""Finds in the definition of a database role where its users are."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from bridge.model.stored.user_location import UserLocation
+
+_MONGODB_DEFAULT = "admin"
+
+
+def user_location_of(role: Mapping[str, Any]) -> UserLocation | None:
+    """Return the place of a role's users; None for a role of another engine."""
+    connection = role.get("db_name")
+    if not isinstance(connection, str):
+        return None
+    creation = _first_as_json(role.get("creation_statements"))
+    if not _is_of_mongodb(creation):
+        return UserLocation(connection)
+    revocation = _first_as_json(role.get("revocation_statements"))
+    return UserLocation(
+        connection,
+        created_in=str(creation.get("db") or _MONGODB_DEFAULT),
+        dropped_in=str(revocation.get("db") or _MONGODB_DEFAULT),
+    )
+
+
+def _is_of_mongodb(creation: Mapping[str, Any]) -> bool:
+    # Atlas and Couchbase have `roles` too. They never name a `db`, so both places are equal.
+    return "roles" in creation
+
+
+def _first_as_json(statements: Any) -> dict[str, Any]:
+    """Return the first statement as an object, if it is one. Go ignores the case of its keys."""
+    try:
+        return {key.lower(): value for key, value in json.loads(statements[0]).items()}
+    except (AttributeError, LookupError, TypeError, ValueError):
+        return {}
