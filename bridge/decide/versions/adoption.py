@@ -2,8 +2,8 @@
 
 Adopting writes labels, and updates no service:
 
-1. A Docker secret that equals a version in Vault gets its identity. Any other gets an identity
-   older than all of Vault's: it is kept, and services can be rolled back to it.
+1. A Docker secret whose value equals a version in Vault becomes that version. Any other counts as
+   older than all of Vault's versions: it is kept, and services can be rolled back to it.
 2. Adopted versions are good at once, since services have already run on them.
 3. A service on an older version would be updated to the newest. So the newer ones are quarantined
    for that service, as after ``docker service rollback``, until the next version or ``resume``.
@@ -47,7 +47,9 @@ from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_
 def find_adoptable_by_name(
     instance: str, name: str, patterns: Iterable[str], swarm: SwarmView
 ) -> tuple[DockerSecret, ...]:
-    """Return a secret's hand-made Docker secrets and those that lost labels, newest first.
+    """Return the Docker secrets that a secret could adopt, going by their names, newest first.
+
+    They are hand-made, or belonged to this instance and have lost labels.
 
     Args:
         patterns: Patterns of further names, as in ``db-password-*``, besides ``NAME`` and
@@ -71,16 +73,17 @@ def adoptable_for(
     patterns: Iterable[str],
     owners: Mapping[str, str],
 ) -> list[DockerSecret]:
-    """Return what ``find_adoptable_by_name`` finds under all names of an entry.
+    """Return the Docker secrets that a configured secret could adopt, under any of its names.
 
-    A Docker secret of another entry is left out.
+    Docker secrets that belong to another entry of the configuration are left out.
     """
     names = []
     for docker_secret in swarm.secrets:
         match = match_name(secret, docker_secret.name)
         if match is None or match.file:
             continue  # one of several files is no version by itself
-        # The guard would refuse the whole entry for a leftover, which does no harm.
+        # Skip an unused Docker secret that the guard would not allow. It does no harm, and would
+        # get the whole adoption refused.
         if match.is_adoptable or docker_secret.id in swarm.used_ids:
             names.append(docker_secret.name)
     named = find_adoptable_by_name(instance, secret.name, (*patterns, *names), swarm)
@@ -97,7 +100,9 @@ def why_not_adoptable(secret: DesiredSecret) -> str:
 
 
 def adoption_conflict(instance: str, name: str, adopts: Iterable[str], swarm: SwarmView) -> str:
-    """Return an error if a service would have several versions at once; otherwise empty.
+    """Return an error if an adoption would leave a service with two versions of one secret.
+
+    The result is empty if there is no such service.
 
     Args:
         adopts: Ids of the Docker secrets to adopt.
@@ -150,7 +155,7 @@ def plan_adoption(
 def hand_made_aliases(
     instance: str, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[tuple[str, DockerSecret]]:
-    """Yield each file whose alias name a hand-made Docker secret has, with that secret."""
+    """Yield each hand-made Docker secret that has an alias's name, as (file, Docker secret)."""
     for file, name in secret.aliases:
         holder = swarm.secret_by_lower_name.get(name.lower())
         if holder and holder.name == name and swarm.may_be_adopted(holder.id, instance):
@@ -160,7 +165,11 @@ def hand_made_aliases(
 def _adopt_as_aliases(
     secret: DesiredSecret, request: OperatorRequest, context: Context
 ) -> Iterator[Annotate]:
-    """Let the first switch replace hand-made Docker secrets that cannot become a version."""
+    """Yield the writes that label hand-made Docker secrets as aliases without a version.
+
+    A leased secret, or one with several files, cannot adopt them as versions. As aliases, they are
+    replaced by the first switch.
+    """
     requested = {adopted.secret_id for adopted in request.adopts}
     for file, docker_secret in hand_made_aliases(context.instance, secret, context.swarm):
         if docker_secret.id in requested:
@@ -226,7 +235,7 @@ def _adoption_label_writes(
 def _older_versions_still_used(
     request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
 ) -> list[ReplacedVersion]:
-    """Return the adopted versions that services have instead of the newest one."""
+    """Return the adopted versions that services still use although a newer version exists."""
     newest = max(order.values(), default=())
     kept = []
     for adopted in request.adopts:
@@ -239,7 +248,11 @@ def _older_versions_still_used(
 
 
 def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret) -> str | None:
-    """Return the label ``alike`` if it lacks an id. Both sides get it, since either may go."""
+    """Return the new value of a Docker secret's label ``alike``; None if it is up to date.
+
+    The label lists the Docker secrets whose value differs only in a trailing newline. Both Docker
+    secrets of a pair get it, since either may be removed.
+    """
     present = set(filter(None, docker_secret.labels.get(SAME_BUT_FOR_NEWLINE, "").split(",")))
     wanted = set(present)
     for adopted in request.adopts:
@@ -251,7 +264,7 @@ def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret
 def _name_of_equal_content(
     secret: DesiredSecret, identity: Identity, same_id: str, swarm: SwarmView
 ) -> str:
-    """Name the Vault version or Docker secret that an adopted one equals."""
+    """Name the Vault version or Docker secret that has the value of an adopted Docker secret."""
     if not identity.is_hand_made:
         return f"version {identity.version} of {secret.source}"
     other = swarm.secret_by_id.get(same_id)
@@ -263,7 +276,10 @@ def _name_of_equal_content(
 def _quarantine_marks(
     request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
 ) -> dict[str, dict[str, str]]:
-    """Return the marks that keep services on their adopted version, by the newer versions' ids."""
+    """Return the quarantine labels that keep services on their adopted version.
+
+    The labels go on the newer versions, and are returned by the ids of those versions.
+    """
     marks: dict[str, dict[str, str]] = {secret_id: {} for secret_id in order}
     for adopted in request.adopts:
         adopted_order = order.get(adopted.secret_id)
@@ -282,7 +298,10 @@ def _quarantine_marks(
 
 
 def steps_after_adoption(target: SecretTarget, mark: Quarantine) -> Steps:
-    """Return the steps for a mark on the newest version; none unless an adoption wrote it."""
+    """Return the operator's steps if an adoption has quarantined the newest version for a service.
+
+    The result is empty if ``mark`` has another cause.
+    """
     newest = target.mirrors[0]
     if newest.is_quarantined_for_all or not is_from_adoption(mark, target.mirrors):
         return ()

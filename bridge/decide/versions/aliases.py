@@ -1,4 +1,23 @@
-"""Choose the version that a secret's aliases should hold, and list the changes to get there."""
+"""Choose the version that a secret's aliases should hold, and list the changes to get there.
+
+Every deploy hands out the value of the alias, so an alias normally holds the newest good version.
+Say that the alias `db` holds `db_v1`, and that Vault has a new password, `db_v2`.
+
+1. While `db_v2` is rolled out, `db` keeps `db_v1`. A deploy cannot spread an unproven value.
+2. Once `db_v2` is good, it is ``due``, and the alias is ``outdated``. ``decide/aliases/switch.py``
+   then removes `db`, and creates it again with the new value.
+3. If an operator rolls back to `db_v1`, each deploy would bring the quarantined `db_v2` back. So
+   `db_v1` is due again, and that switch is ``urgent``.
+
+An alias gets a version that is not good yet in three cases:
+
+- Only a deploy can start the tasks that would prove the version, as when all services are jobs.
+- The alias is missing or unsafe to deploy, and no good version can take its place.
+- A service has failed on the target of an operator's rollback, and returns to its former version.
+
+Docker never returns a secret's value, so a switch needs the value from Vault or from the leader's
+memory. ``why_value_unavailable`` says when neither has it.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +38,18 @@ from bridge.model.versions.documents import Unreadable
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AliasState:
-    """The configured aliases of one secret, one for each file. They all hold one version.
+    """The state of one secret's aliases, and the changes that they need.
+
+    A secret has one alias for each file. All its aliases should hold the same version.
 
     Attributes:
-        missing: Pairs of a file and a name that no Docker secret has.
-        held: The version that they hold; the oldest one after an interrupted switch.
-        urgent: Whether a deploy fails now, or brings a version that is invalid or quarantined.
-        due: The version that they should hold; None if there is none yet.
+        missing: The file and name of each configured alias whose name no Docker secret has.
+        held: The version that the aliases hold; the oldest of several after an interrupted switch.
+        urgent: Whether a deploy would now fail, or bring a version that is invalid or has failed or
+            been rolled back.
+        due: The version that the aliases should hold; None if there is none yet.
         outdated: The aliases that must be removed and recreated to hold ``due``.
-        unchanged: The aliases that already have its bytes, and only need another label.
+        unchanged: The aliases that already have the bytes of ``due``, and only need another label.
         lacking: Why the value of ``due`` is unavailable; None if it is available or not needed.
     """
 
@@ -47,7 +69,8 @@ def alias_state_of(
     """Return the state of a secret's aliases.
 
     Args:
-        partly_proved: The newest version, if no rollout can prove more of it.
+        partly_proved: The newest version, if it is not good yet and only a deploy can start the
+            tasks that would finish proving it.
     """
     swarm, configured = context.swarm, target.secret.aliases
     own = swarm.aliases_of(context.instance, target.secret.name)
@@ -71,12 +94,16 @@ def _prefers_returned_version(returned_to: SecretVersion, due: SecretVersion | N
     if due is None:
         return True
     if due.is_rollout_complete and not due.quarantined and not returned_to.is_rollout_complete:
-        return False  # no deploy gets an unproven version in place of one that has not failed
+        return False  # a good version without a quarantine beats an unproven version
     return due.order < returned_to.order
 
 
 def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> SecretVersion | None:
-    """Return the version that services go back to, having failed on an operator's target."""
+    """Return the version that services return to if the target of an operator's rollback fails.
+
+    That is the version which they had before the rollback, or the oldest if they had several. The
+    result is None if no service has failed on the target, or has a version to return to.
+    """
     chosen = target.operator_rollback_target
     if chosen is None:
         return None
@@ -117,7 +144,7 @@ def _is_unsafe_to_deploy(version: SecretVersion, target: SecretTarget) -> bool:
     if version.id in target.ended or (version.leased and version.leased.is_retiring_or_invalid):
         return True
     if version.outlived:
-        return False  # services stay on it too, until a later version is good
+        return False  # a restore of Vault lost it, but services keep it until the next is good
     # The first version fills an alias before any service has tried it.
     return version.is_quarantined_for_all or (
         version.quarantined and not version.is_rollout_complete
@@ -135,13 +162,14 @@ def _wanted_version(
     readable = _removed_but_readable_in_vault(target, context)
     usable = _usable_versions(target, context.swarm, urgent=urgent, readable=readable)
     proven = next((version for version in usable if version.is_rollout_complete), None)
-    # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
+    # After `docker stack rm`, the next deploy must not get an unproven version from the alias:
+    # that would bypass approvals and waves.
     is_redeployed = proven is not None and _is_listed_service_missing(target, context.swarm)
     awaits_deploy = partly_proved in usable or _has_only_jobs_or_zero_replicas(
         target, context.swarm
     )
     if usable and awaits_deploy and not is_redeployed:
-        proven = usable[0]  # only a deploy starts the tasks that can prove it, and from the alias
+        proven = usable[0]  # only tasks that a deploy starts from the alias can prove it
     if urgent:
         return _best_available(proven, usable, target, context) or held
     if proven is None:
@@ -157,7 +185,12 @@ def _best_available(
     target: SecretTarget,
     context: Context,
 ) -> SecretVersion | None:
-    """Return the best version at hand: an unproven one beats no secret, or an ended credential."""
+    """Return the version for an urgent switch, preferring a version whose value is available.
+
+    The good version ``proven`` comes first. An unproven version is taken if no version is good, or
+    if the value of the good credential is lost. That is better than a missing alias or an invalid
+    credential.
+    """
     if proven is None:
         choices = list(usable)
     elif target.secret.leased:
@@ -173,7 +206,8 @@ def _best_available(
 def _removed_but_readable_in_vault(target: SecretTarget, context: Context) -> set[str]:
     """Return the ids of the removed versions whose bytes an alias can get from Vault.
 
-    Vault's current version is left out, since it is mirrored again, unless it is quarantined.
+    Vault's current version is left out, since the bridge mirrors it again. A quarantined version is
+    not mirrored again, so it is included.
     """
     gone = (v for v in target.mirrors if v.is_gone and not v.leased)
     former = (v for v in gone if v.identity != target.current or v.quarantined)
@@ -198,12 +232,16 @@ def _usable_versions(
 
 
 def _is_kept_from_deploys(version: SecretVersion, target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether the alias would bring a version to a service that must not have it."""
+    """Return whether a quarantine for some service rules a version out for the aliases.
+
+    A deploy could otherwise give the version to that service.
+    """
     for service_id in version.quarantined_for:
         service = swarm.service_by_id.get(service_id)
         if service is None or version.id not in target.ids_quarantined_by_adoption(service_id):
             return True
-        # An adoption only spares the service a restart, which a switch costs if it has the alias.
+        # An adoption's quarantine only spares the service a restart. A switch would restart the
+        # service only if its spec names an alias.
         aliases = swarm.aliases_of(version.instance, version.secret)
         if any(alias.id in service.docker_ids for alias in aliases):
             return True
@@ -215,7 +253,10 @@ def _is_listed_service_missing(target: SecretTarget, swarm: SwarmView) -> bool:
 
 
 def _has_only_jobs_or_zero_replicas(target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether no rollout can prove a version: it starts no task of a job, or at 0."""
+    """Return whether every service of a secret is a job or has 0 replicas.
+
+    A rollout then starts no task that could prove a version.
+    """
     listed = (swarm.service_by_name.get(mapping.service) for mapping in target.secret.services)
     users = (
         s for version in target.all_versions for s in swarm.services_by_secret.get(version.id, ())
@@ -241,7 +282,10 @@ def _has_bytes_of(alias: Alias, version: SecretVersion, target: SecretTarget) ->
 def why_value_unavailable(
     version: SecretVersion, target: SecretTarget, context: Context
 ) -> str | None:
-    """Return why a version's bytes are unavailable: Docker never gives a value back."""
+    """Return why the bridge cannot fill an alias with a version's value; None if it may try.
+
+    Docker never returns a secret's value, so the value must come from Vault or the leader's memory.
+    """
     secret, name = target.secret, version.docker_name
     created = version.as_created  # an alias can have a file whose own Docker secret was removed
     if any(file not in created.files for file, _ in secret.aliases):
@@ -268,15 +312,16 @@ def services_using_aliases(aliases: Sequence[Alias], swarm: SwarmView) -> list[S
 
 
 def services_restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service]:
-    """Return the services that a deploy moves back to an alias, if their stack's file names it.
+    """Return the services that the next stack deploy would move from a version to an alias.
 
-    The swarm does not keep that file, so a stack that is deployed with ``render`` counts too.
+    This assumes that their stack files name the alias. Swarm does not keep those files, so a stack
+    that is deployed with ``render`` counts too.
     """
     services = {}
     for version in swarm.versions_of(alias.instance, alias.secret):
         for service in swarm.services_by_secret.get(version.id, ()):
             has_file = any(ref.file == alias.file for ref in service.references_to([version.id]))
-            # A deploy gives a finished job its count back.
+            # A deploy restores the replicas of a finished job.
             will_run = service.desired_tasks or service.runs_to_completion or service.may_complete
             if service.stack and has_file and will_run and alias.id not in service.docker_ids:
                 services[service.name] = service
@@ -284,9 +329,10 @@ def services_restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service
 
 
 def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
-    """Return whether a task may still have an adopted secret that a switch has removed.
+    """Return whether a task may still have a hand-made value that an alias switch has replaced.
 
-    No version stands for that value, so such a task shows only by a Docker secret that is gone.
+    The switch removed the adopted Docker secret, and no version records its value. The only sign is
+    an unfinished task that lacks its service's version, and names a Docker secret that is gone.
     """
     for version in versions:
         if version.id not in swarm.aliased_ids:
@@ -300,21 +346,22 @@ def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmV
 
 
 def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether only a new generation can give the aliases a value."""
+    """Return whether a new credential must be issued, because the aliases' value is unavailable."""
     if aliases.due is None or aliases.lacking is None:
         return False
     newest = target.mirrors[0] if target.mirrors else aliases.due
     has_failed = newest != aliases.due and newest.quarantined and not newest.rolled_back
     if aliases.urgent:
-        # If it took the newest for lack of a value, and that failed, the retry budget decides.
+        # The aliases may hold the newest generation only because no other value was available.
+        # If that generation has failed, the retry budget decides when the next is issued.
         return not (has_failed and newest == aliases.held and not aliases.missing)
     if any(
         service.is_job_never_updated for service in services_using_aliases(aliases.outdated, swarm)
     ):
-        return False  # a job holds the switch, and each restart would lose the value again (I5)
+        return False  # a job blocks the switch, and each bridge restart would lose the value (I5)
     if has_failed:
-        return False  # a service has failed on it, so the retry budget decides on the next (I11)
-    # A newer one that is on trial may yet bring its value along.
+        return False  # the newest generation failed, so the retry budget decides on the next (I11)
+    # Issue none while a newer generation is being tried: its value may yet fill the aliases.
     return [aliases.due] == _usable_versions(target, swarm, urgent=False)[:1]
 
 

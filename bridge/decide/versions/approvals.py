@@ -1,4 +1,4 @@
-"""Which version an operator's approval is for, what it lets pass, and when it is spent."""
+"""Decide which version an approval is for, what the approval allows, and when it is used up."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bridge.model.text.times import parse_seconds
 def approval_for(
     terms: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Approval | None:
-    """Return the approval of the version that waits for one; None if none does.
+    """Return an operator's approval, bound to the waiting version; None if no version waits.
 
     Args:
         terms: The operator's approval, without a version yet.
@@ -37,12 +37,15 @@ def approval_for(
 
 
 def approval_of_next_generation(terms: Approval, versions: Sequence[SecretVersion]) -> Approval:
-    """Return the approval of a generation that was requested, and which a closed window holds."""
+    """Return an approval for a secret's next generation, which is not issued yet.
+
+    An operator needs this when a rotation was requested, but waits for a window to open.
+    """
     return replace(terms, version=versions[0].identity.version + 1, created=NEXT_GENERATION)
 
 
 def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) -> Approval:
-    """Keep what an earlier approval of the same version allowed."""
+    """Return an approval that also allows what an earlier approval of the same version allowed."""
     if earlier is None or earlier.version != approval.version:
         return approval
     if earlier.created not in (approval.created, NEXT_GENERATION):
@@ -56,7 +59,7 @@ def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) ->
 
 
 def is_approved_outside_windows(version: SecretVersion | None, swarm: SwarmView) -> bool:
-    """Return whether an operator lets a version reach services and aliases at any time."""
+    """Return whether an approval lets a version reach services and aliases outside the windows."""
     if version is None:
         return False
     approval = swarm.approvals.get(version.secret)
@@ -64,7 +67,7 @@ def is_approved_outside_windows(version: SecretVersion | None, swarm: SwarmView)
 
 
 def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether an operator lets a secret's next generation be issued at any time."""
+    """Return whether an approval lets a secret's next generation be issued outside the windows."""
     approval = swarm.approvals.get(generation.secret)
     if approval is None or approval.created != NEXT_GENERATION:
         return False
@@ -75,7 +78,11 @@ def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bo
 def is_approval_spent(
     approval: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether an approval's version needs it no more, or is no longer the newest."""
+    """Return whether an approval can be dropped.
+
+    That is so once its version needs no approval any more, or is no longer the newest. The approval
+    of a generation that is not issued yet is dropped if a rollback follows it.
+    """
     newest = next((version for version in versions if not version.is_quarantined_for_all), None)
     if newest is None:
         return False
@@ -89,7 +96,8 @@ def is_approval_spent(
 def _is_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -> bool:
     """Return whether a rollback followed the approval of a generation that was yet to be issued.
 
-    It cancels ``rotate``, so the next generation may be one that nobody has asked for.
+    A rollback cancels ``rotate``, so the approval could otherwise apply to a generation that the
+    operator never meant.
     """
     rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     if rollback is None or approval.created != NEXT_GENERATION:
@@ -98,7 +106,11 @@ def _is_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -
 
 
 def is_newer_than_mirrored(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
-    """Return whether a version, named as in an ``Approval``, is later than all mirrored ones."""
+    """Return whether a version is newer than all mirrored versions.
+
+    ``created`` is the version's ``created_time`` in Vault, and decides. For a credential that is
+    not issued yet it is ``NEXT_GENERATION``, and ``number`` decides.
+    """
     if created == NEXT_GENERATION:
         return all(version.identity.version < number for version in versions)
     return all(

@@ -1,7 +1,7 @@
 """Choose the version that each secret should have.
 
 1. ``target`` compares Vault's versions with the mirrored ones.
-2. ``with_missing_confirmed`` waits for a second read before it reports something as missing.
+2. ``with_missing_confirmed`` waits for a second read before it reports a secret as missing.
 3. ``credentials`` adds the usable generations of leased credentials, and those to issue.
 4. ``with_unparsed_secret_hold`` holds a secret whose newest version may be an unreadable Docker
    secret.
@@ -54,7 +54,7 @@ class VersionDecision:
 
 
 def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
-    """Return each secret's target by Vault's state, and whether many are missing at once."""
+    """Return each secret's target, and whether many secrets are missing in Vault at once."""
     targets = [
         find_target(secret, context.instance, context.world, context.memory, context.now)
         for secret in context.desired.secrets
@@ -98,9 +98,12 @@ def choose_versions(
 
 
 def _with_configured_options(target: SecretTarget, context: Context) -> SecretTarget:
-    """Issue nothing that cannot fill its files, and name the versions that services may keep.
+    """Return the target with its creation adjusted to the configuration.
 
-    Services keep only a version of the same shape: whoever changes the shape expects a rollout.
+    - If the secret's configuration has an error, a hold replaces the creation.
+    - A new credential is flagged if the secret has aliases.
+    - If unchanged files cause no rollout, the action lists the versions that services may keep.
+      These must have the same content settings: whoever changes the settings expects a rollout.
     """
     secret, create, swarm = target.secret, target.create, context.swarm
     if secret.mistake:
@@ -121,7 +124,11 @@ def _with_configured_options(target: SecretTarget, context: Context) -> SecretTa
 def _substitute_files(
     versions: Iterable[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[str, StoredFile], ...]:
-    """Return the Docker secrets that stand in for versions, whose own may be partly removed."""
+    """Return the older Docker secrets that services keep in place of these versions' files.
+
+    Each comes with the name of its file. The bytes are equal, and the version that such a Docker
+    secret belongs to may be partly removed.
+    """
     ids = {
         file_id for version in versions for file_id in version.unchanged & swarm.standing_in_files
     }
@@ -134,7 +141,10 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
 
 
 def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTarget:
-    """Name the versions to compare a new one with, to find the rotation that it belongs to."""
+    """Add to the target's creation the earlier versions that the new value is compared with.
+
+    The comparison shows whether the new version starts a rotation, or belongs to an earlier one.
+    """
     create, document = target.create, context.vault.result_for(target.secret.source)
     if not isinstance(create, CreateSecret) or isinstance(document, Unreadable):
         return target
@@ -161,15 +171,15 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
 
 
 def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[SecretVersion, ...]:
-    """Return the versions that are in use, or were left without a finished rotation."""
+    """Return the versions that have worked, and are still in use or not yet declared unused."""
     left_ids = _ids_not_yet_released(target)
-    # One that has worked nowhere may be the new credential with a typing error beside it.
+    # A version that has worked nowhere may hold the new password, with a typo in another field.
     proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
     return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
 
 
 def _ids_not_yet_released(target: SecretTarget) -> set[str]:
-    """Return the ids of the versions that services had, and that no rotation has freed yet."""
+    """Return the ids of the versions that services had, and that are not yet unused or retired."""
     last_good = next((version for version in target.mirrors if version.counts_as_working), None)
     had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
     left_ids = set()
@@ -189,7 +199,10 @@ def _ids_replaced_since_adoption(last_good: SecretVersion, target: SecretTarget)
 
 
 def _is_rotation_unconfirmed(target: SecretTarget, context: Context) -> bool:
-    """Return whether the rotation to the newest mirrored version is known to be unconfirmed."""
+    """Return whether the rotation to the newest mirrored version is known to be unfinished.
+
+    It is unfinished while the version is not proven, or while a former value of the path is in use.
+    """
     newest, *older = target.all_versions
     if not newest.counts_as_working:
         return True
@@ -212,7 +225,7 @@ def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
 
 
 def _creation_chains(targets: Iterable[SecretTarget], context: Context) -> tuple[Chain, ...]:
-    """Return the chains that create versions.
+    """Return the chains of actions that create the new versions.
 
     The state config is created in one chain with the very first versions. Once versions exist, it
     is never recreated automatically: that would forget the pauses.
@@ -232,7 +245,10 @@ MANY_MISSING_THRESHOLD = 3
 
 
 def many_missing_hold(targets: Iterable[SecretTarget]) -> Hold | None:
-    """Return a hold if many mirrored secrets are missing at once: a restore, or a new policy."""
+    """Return a hold if many mirrored secrets are missing or forbidden in Vault at once.
+
+    The likely cause is a restore of Vault, or a changed policy.
+    """
     mirrored = [target for target in targets if target.mirrors]
     gone = [target for target in mirrored if target.hold and target.hold.reason in GONE_FROM_VAULT]
     if len(gone) < MANY_MISSING_THRESHOLD or len(gone) * 2 < len(mirrored):
@@ -247,7 +263,10 @@ def many_missing_hold(targets: Iterable[SecretTarget]) -> Hold | None:
 def pending_confirmation_of(
     target: SecretTarget, memory: Memory, vault: VaultView
 ) -> PendingConfirmation | None:
-    """Return the first miss of a mirrored secret in Vault; None if it is not missing."""
+    """Return the record of the first read that found a mirrored secret missing in Vault.
+
+    The result is None if the secret is not missing. An outage of Vault keeps the earlier record.
+    """
     earlier = memory.second_looks.get(target.secret.name)
     if target.hold and target.hold.reason in VAULT_UNAVAILABLE:
         return earlier  # an outage does not bring the path back
@@ -266,7 +285,7 @@ def pending_confirmation_of(
 
 
 def with_missing_confirmed(target: SecretTarget, memory: Memory, vault: VaultView) -> SecretTarget:
-    """Return the target; a mirrored secret is reported missing only after a second read.
+    """Return the target with a waiting hold, until a second read confirms a missing secret.
 
     A restore in progress, or a standby that lags, can hide a path for a moment.
     """
@@ -289,7 +308,7 @@ _MAX_OBJECTS_IN_MESSAGE = 3
 
 
 def unparsed_object_holds(swarm: SwarmView) -> list[Hold]:
-    """Return one hold for all objects of the engine that could not be read.
+    """Return one hold that lists all Docker objects that the bridge could not parse.
 
     Such an object holds up only what it may concern (I8). It might use any version, so nothing is
     removed, revoked or declared unused until it is readable or gone: see ``SwarmView.used_ids``.
@@ -306,7 +325,10 @@ def unparsed_object_holds(swarm: SwarmView) -> list[Hold]:
 
 
 def with_unparsed_secret_hold(target: SecretTarget, swarm: SwarmView) -> SecretTarget:
-    """Hold a secret that may own an unreadable Docker secret, which may be its newest version."""
+    """Return the target, held if a Docker secret that cannot be parsed may belong to it.
+
+    That Docker secret could be the newest version.
+    """
     name = target.secret.name
     suspect = next((unread for unread in swarm.unread if unread.may_be_of(name)), None)
     if suspect is None:
@@ -315,7 +337,7 @@ def with_unparsed_secret_hold(target: SecretTarget, swarm: SwarmView) -> SecretT
 
 
 def unparsed_service_hold(name: str, service: str, swarm: SwarmView) -> Hold | None:
-    """Return the hold for a service that exists but is unreadable; None for any other."""
+    """Return a hold if a service exists but cannot be parsed; otherwise None."""
     matching = (
         unread for unread in swarm.unread if unread.kind == "service" and unread.name == service
     )

@@ -68,7 +68,7 @@ def command_warnings(
 def describe_rollback(
     name: str, request: OperatorRequest, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> str:
-    """Describe the effect of a ``rollback``; services may all have that version already."""
+    """Describe the effect of a ``rollback``, or say that all services have its target already."""
     rollback_target = requested_rollback_target(versions, request)
     subject = (
         request.secret if request.to == HAND_MADE_VERSION else f"version {request.to} of {name}"
@@ -165,7 +165,7 @@ def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Itera
 def _former_issuer_warnings(
     version: SecretVersion | None, versions: Sequence[SecretVersion]
 ) -> Iterator[str]:
-    """Warn of a certificate whose issuer was replaced."""
+    """Yield a warning if the rollback target is a certificate from a former issuer."""
     if (
         version
         and version.leased
@@ -182,7 +182,10 @@ def describe_remaining_quarantine(
     *,
     spelling: RequestChannel = RequestChannel.SHELL,
 ) -> Iterator[str]:
-    """Yield why the newest version stays withheld or quarantined, with the command to lift it."""
+    """Yield why the newest version stays withheld or quarantined after `resume` or `retry`.
+
+    The message about a quarantine names the command that lifts it.
+    """
     newest = next((version for version in versions if not version.outlived), None)
     if newest is None:
         return
@@ -245,7 +248,7 @@ def resume_effect(
 
     Args:
         name: Name of the secret; empty for all.
-        by_secret: The mirrored versions of each such secret, newest first.
+        by_secret: The mirrored versions of each secret that the command is for, newest first.
         swarm: The swarm before the request was written.
     """
     rolled_back = tuple(
@@ -255,7 +258,7 @@ def resume_effect(
     paused = pause_of(swarm.pauses, name) if name else swarm.pauses
     state_is_lost = not swarm.has_state and any(by_secret.values())  # this holds like a pause
     if paused or state_is_lost:
-        # Rollbacks stay in force: the pause may hold the very one that the operator waits for.
+        # Rollbacks stay in force: the operator may lift the pause just to let a rollback proceed.
         rollbacks = _rollback_lines(name, rolled_back, quarantined, spelling)
         lines = (_pause_line(name, swarm, spelling), *rollbacks)
         return ResumeEffect(lines, pauses=tuple(n for n in swarm.pauses if name in ("", n)))
@@ -276,7 +279,7 @@ def resume_effect(
 
 
 def _releasable_names(versions: Iterable[SecretVersion]) -> str:
-    """Return the names of the Docker secrets that ``resume`` may release."""
+    """Return the names of the versions whose quarantine ``resume`` would lift, as text."""
     return ", ".join(
         version.docker_name
         for version in versions
@@ -285,7 +288,10 @@ def _releasable_names(versions: Iterable[SecretVersion]) -> str:
 
 
 def _pause_line(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
-    """Say whether rollouts continue; a pause of all secrets cannot be lifted for only one."""
+    """Return the line that says whether rollouts continue after ``resume``.
+
+    A pause of all secrets cannot be lifted for a single secret.
+    """
     if not swarm.has_state:
         return (
             "The rolls of all secrets continue."

@@ -1,6 +1,8 @@
-"""Relate an operator's command to pending requests, marks, versions and services.
+"""Work out what an operator's command cancels, which quarantines it lifts, and its target.
 
-A later request wins. Earlier ones that do not contradict it are carried out too.
+A new request replaces the pending request of its secret. For example, `rollback` cancels a pending
+`rotate`. But `retry` and `resume` only lift quarantines, so a pending `rotate` is carried out after
+them.
 """
 
 from __future__ import annotations
@@ -74,10 +76,10 @@ def cancelled_commands(
 
 
 def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
-    """Return whether an operator has quarantined a version, or a rollback is pending."""
+    """Return whether a secret has a stored or pending rollback that `resume` would undo."""
     versions = tuple(versions)
     if versions and versions[0].rollback:
-        return True  # what it keeps out is not mirrored yet
+        return True  # the version that the rollback excludes is not mirrored yet
     return any(quarantines_lifted_by(v, RequestCommand.RESUME) for v in versions) or (
         pending is not None and pending.do == RequestCommand.ROLLBACK
     )
@@ -101,7 +103,8 @@ def default_rollback_target(
     Args:
         versions: The mirrored versions of a secret, newest first.
         pending: The request that the leader has not carried out yet.
-        facts_of: Vault's answers on a version; by default its labels stand for them.
+        facts_of: Returns what Vault says about a version. By default only the version's labels
+            count.
         vault_is_ahead: Whether the version to leave is one that is not mirrored yet.
     """
     current, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
@@ -117,7 +120,7 @@ def default_rollback_target(
         )
 
     targets = rollback_targets(earlier, current, HandoutPurpose.COMMAND, facts)
-    # One that was rolled back by hand for some service comes last.
+    # A version that is quarantined for some service, as after a manual rollback, comes last.
     return min(targets, key=lambda version: version.id in rejected_ids, default=None)
 
 
@@ -127,7 +130,7 @@ def previous_sound_version(
     *,
     vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
-    """Return the last sound version before the one in use, even if it is withheld."""
+    """Return the newest version before the current one that has not failed, even if withheld."""
     _, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
     return next(iter(earlier), None)
 
@@ -141,7 +144,8 @@ def _current_and_earlier(
     current = None
     if released and not vault_is_ahead:
         current = released.pop(0)
-        # A patch of another field makes a version too, and leaving only that changes no byte.
+        # Patching another field also creates a version. Skip the versions with the current bytes,
+        # since a rollback to them would change nothing.
         others = {
             v.id for v in with_other_content(current, versions[versions.index(current) + 1 :])
         }
@@ -154,7 +158,10 @@ def _current_and_earlier(
 def _only_versions_that_worked(
     earlier: list[SecretVersion], released: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
-    """Return the versions that have worked; all if none has run, as with jobs alone."""
+    """Return the versions in ``earlier`` that have worked on some service.
+
+    If no version has run at all, as when all services are jobs, return all of ``earlier``.
+    """
     if not any(version.counts_as_working_anywhere or version.unconfirmed for version in released):
         return earlier
     return [version for version in earlier if version.counts_as_working_anywhere]
@@ -180,7 +187,7 @@ def destroyed_message(version: SecretVersion) -> str:
 
 
 def destroyed_hint(version: SecretVersion) -> str:
-    """Return the command that rolls back to a deleted or destroyed version all the same."""
+    """Return a hint on how to roll back to a deleted or destroyed version all the same."""
     command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
     return f"only if its value is still valid and safe, `{command}` returns to it"
 
@@ -195,7 +202,8 @@ def requested_rollback_target(
 ) -> SecretVersion | None:
     """Return the version that a rollback request names; None if it does not exist.
 
-    Of a recreated version, this is the latest copy that is not quarantined.
+    If ``resync`` has made several copies of the version, the latest copy without a quarantine is
+    preferred.
     """
     copies = [version for version in versions if version.identity.version == request.to]
     copies = [version for version in copies if not version.is_gone]
@@ -205,7 +213,10 @@ def requested_rollback_target(
 
 
 def to_option_value(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
-    """Return the value of ``--to`` for a version: its number, unless that is ambiguous."""
+    """Return the value of ``--to`` that selects a version.
+
+    This is its number, or its Docker secret's name if it is hand-made or the number is ambiguous.
+    """
     number = version.identity.version
     is_unique = sum(other.identity.version == number for other in versions) == 1
     return number if is_unique and not version.identity.is_hand_made else version.docker_name
@@ -224,7 +235,7 @@ def versions_left_manually(
         service = swarm.service_by_id.get(service_id)
         if service is None:
             continue
-        # A newer version than the one that it left may be held, and never have reached it.
+        # Look past newer versions that never reached the service, for example because of a hold.
         for version in versions:
             if version.is_quarantined_for(service_id):
                 continue

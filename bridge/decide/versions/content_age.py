@@ -1,9 +1,12 @@
-"""Date the content of each version.
+"""Find out when the content of each version was first written.
 
-Content is as old as the earliest version that is known to have had the same bytes, but for a
-trailing newline. A new version is compared with earlier ones when it is created, and keeps the
-result in a label. The label is written afterwards for adopted versions, for those of a release
-without it, and when the configuration changes which files count.
+Say that `db_v1` was written in January, and that `db_v2` repeats its password in June. The content
+of `db_v2` then dates from January, so the write does not satisfy ``max_age``.
+
+Content is as old as the earliest version that is known to have had the same bytes, apart from a
+trailing newline. A new version is compared with earlier versions when it is created, and keeps the
+result in a label. The label is written later for adopted versions, for versions from a release of
+the bridge without that label, and when the configuration changes which files count.
 """
 
 from __future__ import annotations
@@ -26,16 +29,17 @@ from bridge.model.versions.labels import CONTENT
 from bridge.model.versions.source import Identity, hand_made_identity
 
 MAX_EARLIER_READS = 10
-"""Most earlier versions that are read to date a new one; Vault keeps this many by default."""
+"""The limit on earlier versions read to date a new version. Vault keeps this many by default."""
 
 
 def content_dates_by_version(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> dict[str, ContentDates]:
-    """Return the dates of the versions of one secret, by id.
+    """Return the content dates of each version of one secret, by version id.
 
     Args:
-        ageless: The files that do not count; None for a secret that is not configured any more.
+        ageless: The files that nobody rotates, whose age does not count; None for a secret that is
+            not configured any more.
     """
     if not any(map(_may_have_older_content, versions)):
         return {version.id: version.content_dates for version in versions}
@@ -65,9 +69,9 @@ def content_dates_by_version(
 
 
 def _ids_equal_to_hand_made(versions: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the mirrored versions whose value services had from a hand-made secret.
+    """Return the ids of the mirrored versions that have the value of a hand-made Docker secret.
 
-    Vault may have had the value first, so no date shows this.
+    Services already had that value. The dates cannot show this, since Vault may have had it first.
     """
     hand_made = [version for version in versions if version.identity.is_hand_made]
     mirrored = (version for version in versions if not version.adopted)
@@ -79,7 +83,7 @@ def _may_have_older_content(version: SecretVersion) -> bool:
 
 
 def _is_unchanged(version: SecretVersion, dates: ContentDates, newest_good: str | None) -> bool:
-    """Return whether a version brings services no younger content than they had before.
+    """Return whether a version's content is no newer than what services already had.
 
     Args:
         newest_good: The time of the youngest content among the earlier good versions.
@@ -90,7 +94,7 @@ def _is_unchanged(version: SecretVersion, dates: ContentDates, newest_good: str 
     if not dates.is_older_than(version.identity.created):
         return False
     if version.remade and stored and stored.created == dates.created:
-        return False  # `resync` kept the verdict, and the good first copy is no earlier version
+        return False  # `resync` kept the dates, and the first copy is not an earlier version
     if newest_good is None:
         return False  # no service is known to have had any content before
     return parse_nanoseconds(dates.created) <= parse_nanoseconds(newest_good)
@@ -111,7 +115,7 @@ def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str
             before := _previous_time(version, world)
         ):
             times |= {stored.id: before for stored in version.files.values()}
-    # Each time spreads to all equal Docker secrets that no earlier one has reached.
+    # All Docker secrets with equal bytes get the earliest time among them.
     earliest: dict[str, str] = {}
     for first in sorted(times, key=lambda secret_id: parse_nanoseconds(times[secret_id])):
         pending = [first]
@@ -133,7 +137,7 @@ def _own_file_time(version: SecretVersion, file: str) -> str:
 
 
 def _equal_files(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]:
-    """Yield the ids of Docker secrets that ``same``, ``unchanged`` or ``alike`` call equal."""
+    """Yield the id pairs of Docker secrets whose labels say that they have the same value."""
     by_id = {version.id: version for version in versions}
     file_of = {stored.id: file for v in versions for file, stored in v.files.items()}
     for version in versions:
@@ -146,14 +150,17 @@ def _equal_files(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]
 
 
 def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]) -> bool:
-    """Return whether only ``same`` dates a version, and names a Docker secret that is pruned."""
+    """Return whether a version has no dates of its own, and repeats a pruned version's bytes."""
     if version.dated or version.adopted:
         return False
     return bool(version.same) and version.same not in existing
 
 
 def _previous_time(version: SecretVersion, world: World) -> str | None:
-    """Return when Vault created the version before; no earlier version is younger than that."""
+    """Return when Vault created the preceding version; None if that is unknown.
+
+    Content that a version repeats from any earlier version is at least that old.
+    """
     identity = version.identity
     document = world.vault.paths.get(identity.source)
     if not isinstance(document, KvDocument) or document.path_created != identity.path_created:
@@ -165,7 +172,10 @@ def _previous_time(version: SecretVersion, world: World) -> str | None:
 
 
 def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> Iterator[Annotate]:
-    """Yield the writes of content dates that the labels lack, so that the evidence gets them."""
+    """Yield a label write for each version whose stored content dates are missing or outdated.
+
+    The evidence for auditors takes the dates from these labels.
+    """
     for target in targets:
         if target.unread or not any(map(_may_have_older_content, target.all_versions)):
             continue
@@ -191,7 +201,7 @@ def _needs_label(dates: ContentDates, version: SecretVersion) -> bool:
 
 
 def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget:
-    """Return the target with the earlier content that its next version is compared with."""
+    """Add to the target's creation the earlier versions and dates needed to date the new value."""
     create = target.create
     if not isinstance(create, CreateSecret):
         return target
@@ -215,9 +225,10 @@ def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget
 def _versions_only_in_vault(
     target: SecretTarget, current: Identity, context: Context
 ) -> tuple[Identity, ...]:
-    """Return the earlier versions that the engine cannot compare, the oldest first.
+    """Return the earlier versions to read from Vault for a comparison, oldest first.
 
-    They were pruned, never mirrored, or mirrored in another format.
+    No Docker secret can be compared in their place: they were pruned, never mirrored, or mirrored
+    in another format.
     """
     secret = target.secret
     if secret.max_age is None or secret.content.lease:
@@ -236,7 +247,10 @@ def _versions_only_in_vault(
 def _dates_kept_by_resync(
     copies: Sequence[SecretVersion], target: SecretTarget, dates: Mapping[str, ContentDates]
 ) -> ContentDates | None:
-    """Return the dates that ``resync`` keeps: other bytes of the same value are no rotation."""
+    """Return the content dates that a copy made by ``resync`` inherits; None if it inherits none.
+
+    The same value in another format is not a rotation, so its age stays.
+    """
     if not copies:
         return None
     former, content = copies[0], target.secret.content

@@ -1,7 +1,7 @@
 """Detect secrets whose newest version does not have the configured content.
 
 A changed format, field, template or decoding takes effect with the next version. A label records
-the shape that a version was created with; a version without that label counts as unchanged.
+these settings, the version's *shape*. A version without that label counts as unchanged.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
 
 
 def why_resync_is_impossible(secret: DesiredSecret) -> str:
-    """Return why no version of a secret can ever be recreated; empty where it can."""
+    """Return why ``resync`` can never recreate a version of this secret; empty if it can."""
     why = secret.source.not_remade
     if not why:
         return ""

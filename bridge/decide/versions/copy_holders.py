@@ -1,7 +1,11 @@
-"""Choose the versions whose labels are copied, and the Docker secrets that keep the copies.
+"""Choose the versions whose labels are copied, and the Docker secrets that hold the copies.
 
-``model/stored/copies.py`` says what the copies are for. Each costs writes, so a KV secret with one
-file and no alias has none unless its newest version is set aside.
+A clean-up of the swarm may remove every Docker secret that no spec names. Say that `db_v2` has
+failed, and that services are back on `db_v1`. Removing `db_v2` would lose its quarantine, and the
+bad value would be rolled out again. So `db_v1` holds a copy of the labels of `db_v2`.
+
+``model/stored/copies.py`` says how the copies are read. Each copy costs writes, so a KV secret with
+one file and no alias has none unless its newest version is quarantined.
 """
 
 from __future__ import annotations
@@ -30,18 +34,19 @@ from bridge.model.versions.labels import (
 )
 
 COPIED_LABEL_PREFIXES = (COPY, FOREIGN_LABELS)
-"""The prefixes of the labels that a Docker secret keeps for others."""
+"""The prefixes of the labels in which a Docker secret backs up other Docker secrets' labels."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class CopyHolders:
-    """The Docker secrets of one secret, and the labels that they should keep for each other.
+    """The Docker secrets of one secret, and the backups of each other's labels that they need.
 
     Attributes:
-        versions: Its versions, newest first.
-        existing: Its versions, files and aliases that the engine has.
-        in_specs: Ids of those that a spec names.
-        in_state_config: The copies of its versions that the state config has, by version id.
+        versions: The secret's versions, newest first.
+        existing: The Docker secrets of its versions, files and aliases that exist in the swarm.
+        in_specs: Ids of those Docker secrets that a service's spec names.
+        in_state_config: The copies of the versions' labels that the state config has, by version
+            id.
     """
 
     name: str
@@ -56,7 +61,7 @@ class CopyHolders:
 
     @cached_property
     def holder_ids(self) -> set[str]:
-        """Ids of the keepers: the Docker secrets that a spec names, or may name next."""
+        """Ids of the Docker secrets that hold copies: those that a spec names, or may name next."""
         ids = {*self.in_specs, *(alias.id for alias in self._aliases)}
         left = [version for version in self.versions if not version.removed]
         good = [version for version in left if version.is_rollout_complete]
@@ -66,13 +71,16 @@ class CopyHolders:
 
     @cached_property
     def copies(self) -> dict[str, str]:
-        """The labels that each keeper should have, apart from the copy of itself."""
+        """The label copies that each holder should have, except for the copy of its own labels."""
         copied = [version for version in self.versions if self._is_copied(version)]
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
     @cached_property
     def copies_for_state_config(self) -> dict[str, str]:
-        """The labels that the state config should have, since no spec protects any keeper."""
+        """The label copies that the state config should hold while no spec names the secret.
+
+        A clean-up could then remove all of the secret's Docker secrets, and their copies with them.
+        """
         if self.in_specs:
             return {}
         copied = [version for version in self.versions if self._is_irreplaceable(version)]
@@ -96,12 +104,15 @@ class CopyHolders:
             return True  # a spec may name some of its files, and not the one with the labels
         if any(alias.version_id == version.id for alias in self._aliases):
             return True
-        # A deploy may leave an alias as the only Docker secret, so it knows the rollback target.
+        # A deploy may leave an alias as the only Docker secret, so copy the rollback target too.
         good = [v for v in self.versions if v.is_rollout_complete]
         return bool(self._aliases) and version in good[:2]
 
     def copy_of(self, version: SecretVersion) -> dict[str, str]:
-        """Return the label with a version's copy; none for an adopted alias, which is its own."""
+        """Return the label that holds a copy of a version's labels, as a dict of one entry.
+
+        The dict is empty for an adopted version that is itself an alias, which needs no copy.
+        """
         secret = version.read_from
         if secret is None or Alias.read(secret):
             return {}
@@ -124,7 +135,10 @@ class CopyHolders:
         return latest
 
     def label_writes(self) -> Iterator[Annotate]:
-        """Yield the writes that are due. Keepers come first, so that no last copy is dropped."""
+        """Yield the writes that add, update or drop copies.
+
+        The holders are written first, so that the last copy of a version is never dropped.
+        """
         for secret in sorted(self.existing, key=lambda secret: secret.id not in self.holder_ids):
             present = labels_held_for_others(secret.labels)
             wanted = self._wanted_labels(secret, present)
@@ -143,7 +157,7 @@ class CopyHolders:
         if secret.id not in self.holder_ids:
             return {}
         wanted = {label: text for label, text in self.copies.items() if label != COPY + secret.id}
-        # The labels that others had put on a missing alias wait for its successor.
+        # Keep the labels that users had put on a missing alias, until the alias is recreated.
         wanted |= {
             label: text for label, text in present.items() if label.startswith(FOREIGN_LABELS)
         }
@@ -155,14 +169,15 @@ class CopyHolders:
 
 
 def labels_held_for_others(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the labels that a Docker secret keeps for others."""
+    """Return those of a Docker secret's labels that back up other Docker secrets' labels."""
     return {
         label: text for label, text in labels.items() if label.startswith(COPIED_LABEL_PREFIXES)
     }
 
 
 def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
-    # The records of rollouts change often. A spec protects them, unless it names only a part.
+    # Rollout records change often, and need no copy while a spec names their Docker secret. With
+    # several files, a spec may name only files that do not have the records.
     keeps_records = version.parts and not version.is_rollout_complete
     records = (ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP, NO_TASK)
     skipped = COPIED_LABEL_PREFIXES if keeps_records else (*COPIED_LABEL_PREFIXES, *records)

@@ -1,7 +1,8 @@
-"""Decides which versions are held if they look damaged, and what ends that hold.
+"""Decide when a value that looks damaged is held, and when an approval ends the hold.
 
-Such a version is not mirrored, so no alias, deploy or repair can hand it out. Its verdict is stored
-like that on any refused content, but an approval lifts it.
+Say that somebody writes an empty password over a working one. That version is not mirrored, so no
+alias, deploy or repair can hand it out. The bridge stores a verdict, as for any refused content.
+Unlike other verdicts, this one is lifted when an operator approves the version.
 """
 
 from __future__ import annotations
@@ -18,9 +19,11 @@ from bridge.model.versions.source import Identity
 def versions_to_compare_flaws(
     name: str, identity: Identity, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[SecretVersion, ...]:
-    """Return the versions against which a new flaw holds a version; none if nothing holds it.
+    """Return the versions that a new value is compared with, to see whether its flaws are new.
 
-    Older ones do not count: a blank must not pass because the secret began as a placeholder.
+    These are the newest version, and the newest without a quarantine. Older versions do not count:
+    a blank must not pass because the secret began as a placeholder. The result is empty if the
+    value is approved or already mirrored, so that no flaw holds it.
     """
     if _is_accepted(name, identity, versions, swarm):
         return ()
@@ -37,7 +40,7 @@ def is_damage_approved(
 
 
 def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | None:
-    """Return the stored verdict on a secret's damaged version, unless that is approved."""
+    """Return the stored verdict that a secret's value looks damaged; None if absent or approved."""
     verdict = swarm.verdicts.get(name)
     if verdict is None or verdict.reason != Reason.CONTENT_DAMAGED:
         return None

@@ -50,7 +50,7 @@ def is_stalled_by_crashes(
 def crashes_after_rollout_or_deploy(
     service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
-    """Return whether a service fails on a version, whether it was rolled to it or deployed so."""
+    """Return whether a service fails on a version that it got from a rollout or from a deploy."""
     if version.finished_rollout_to(service.id) or version.is_rolling_to(service.id):
         return crashes_after_rollout(service, version, swarm, now)
     if version.identity.source.ending == InvalidatedBy.ROTATION:

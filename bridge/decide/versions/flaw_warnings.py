@@ -1,4 +1,7 @@
-"""Warns of a first value that looks damaged. It is not held, since it may be a placeholder."""
+"""Warn if a secret's first value looks damaged.
+
+That value is mirrored all the same, since it may be a placeholder.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ _STEPS = (Step("write a corrected value", Write(), when="this is no placeholder"
 
 
 def flaw_warnings(targets: Iterable[SecretTarget]) -> Iterator[Hold]:
-    """Yield a notice for each secret that has never been rotated away from such a value."""
+    """Yield a notice for each secret that still has its first value, if that looks damaged."""
     for target in targets:
         version = target.newest_usable
         if version is None or version.flaws is None or target.create or target.hold:

@@ -1,4 +1,7 @@
-"""Finds the versions that `retry` would give to a service in spite of its failed release."""
+"""Find the versions that wait because a service's own release, such as a new image, has failed.
+
+Updating that service would resume the failed release, so it takes an operator's `retry`.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from bridge.model.swarm.view import SwarmView
 def held_by_failed_release(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[SecretVersion, Service]]:
-    """Yield each service with a failed release, after the version that it waits for.
+    """Yield a pair of version and service wherever a failed release holds up the version.
 
     Args:
         versions: The versions of one secret, newest first.

@@ -1,7 +1,9 @@
-"""Keep out a version that was written before a rollback, and is mirrored after it.
+"""Quarantine a version that was written to Vault before a rollback, but is mirrored after it.
 
-The rollback leaves its request on its target. Such a version's Docker secret is then created with
-its quarantine, so no crash can leave it usable.
+Say that somebody writes a wrong version 3, and rolls back to version 2 before the bridge has seen
+the write. Version 3 must not be rolled out afterwards. So the rollback request is stored in a label
+of `db_v2`, and `db_v3` is created with its quarantine already set. No crash of the bridge can then
+leave `db_v3` usable.
 """
 
 from __future__ import annotations
@@ -19,14 +21,18 @@ from bridge.model.versions.source import Identity
 
 
 def rollback_reason(request: OperatorRequest) -> str:
-    """Return the reason in the quarantines of a rollback."""
+    """Return the reason to record in the quarantines that an operator's rollback sets."""
     return "an operator rolled back" + (f": {request.why}" if request.why else "")
 
 
 def rollback_excluding_write(
     write: Identity, versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
 ) -> OperatorRequest | None:
-    """Return the rollback that followed a write, unless that is mirrored and has its own marks."""
+    """Return the rollback that came after a write to Vault, and so excludes that version.
+
+    The result is None if there is no such rollback, or if a `resume` is pending. It is also None if
+    the version is already mirrored, since its own labels then decide.
+    """
     if any(version.identity == write for version in versions):
         return None
     if pending and pending.refused:
@@ -40,7 +46,7 @@ def rollback_excluding_write(
 
 
 def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
-    """Return the labels with which a version that is kept out is created."""
+    """Return the labels that quarantine a new Docker secret because a rollback excludes it."""
     mark = Quarantine(QuarantineCause.OPERATOR, rollback.at, rollback_reason(rollback))
     return {quarantine_label_name(): mark.write(), OPERATOR_REQUEST: rollback.without_queue.write()}
 
@@ -48,10 +54,11 @@ def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
 def unmirrored_writes(
     document: Document | Unreadable | None, versions: Sequence[SecretVersion]
 ) -> list[Identity]:
-    """Return Vault's versions after the newest mirrored one, newest first.
+    """Return the versions in Vault that are newer than the newest mirrored version, newest first.
 
-    Deleted ones count: whoever deletes a wrong value and then rolls back means that value. Those
-    that an earlier rollback keeps out do not, so that a second rollback goes further back.
+    Deleted versions count: whoever deletes a wrong value and then rolls back wants to leave that
+    value. Versions that an earlier rollback excludes do not count, so that a second rollback goes
+    further back.
     """
     if not (isinstance(document, KvDocument) and versions):
         return []
@@ -74,12 +81,14 @@ def _is_later_write(write: Identity, other: Identity) -> bool:
 def retargeted_rollback(
     request: OperatorRequest, versions: Sequence[SecretVersion], missed: Sequence[Identity]
 ) -> OperatorRequest | None:
-    """Return a rollback with another target, if its command missed a write; else None.
+    """Return a rollback with a corrected target, if Vault had a version that its command missed.
 
-    That happens if the command ran while no bridge did, as before `sync`.
+    The command then chose a target that is too old. That happens if it ran without Vault while no
+    bridge was running, as before `sync`. The result is None if the target needs no correction.
 
     Args:
-        missed: The writes that are about to be mirrored, or are superseded by one that is.
+        missed: Vault's versions that are not mirrored yet, including those that never will be
+            because a newer version exists.
     """
     by_name = {version.docker_name: version for version in versions}
     newest_known = by_name.get(request.newest_known or "")

@@ -1,4 +1,4 @@
-"""Find the aliases that alone keep a value in use, and word their removal.
+"""Find the aliases that are the last use of a value, and advise the operator to remove them.
 
 The bridge never removes an alias for good: it cannot see which stack files name it.
 """
@@ -13,7 +13,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def leftover_aliases(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[str]:
-    """Return the names of the versions' aliases; none while a spec or a task has any version."""
+    """Return the names of the aliases that hold these versions, if nothing else uses them.
+
+    The list is empty while a service's spec or a task has any of the versions.
+    """
     names: set[str] = set()
     for version in versions:
         if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:

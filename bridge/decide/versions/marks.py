@@ -53,7 +53,8 @@ def unused_marks(
     """Mark the older versions whose value may be revoked, and withdraw outdated marks.
 
     Args:
-        has_hand_made: The answer of ``Context.has_hand_made`` for their path.
+        has_hand_made: Whether a hand-made Docker secret may hold a former value of the secret's
+            path.
     """
     if target.secret.leased or target.secret.content.lease is not None:
         return []  # the bridge itself reports the end of a leased credential
@@ -75,7 +76,7 @@ def unused_marks(
 
 
 def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVersion]:
-    """Return the older versions without a mark that the newest one is proven to have replaced."""
+    """Return the older versions that the newest has fully replaced, and that lack ``unused``."""
     newest, *older = target.mirrors
     if newest.quarantined:
         return []  # services return to an older version
@@ -113,7 +114,10 @@ def _withdraw_unused(version: SecretVersion) -> Annotate:
 
 
 def deletion_marks(target: SecretTarget) -> Iterator[Annotate]:
-    """Record which versions were taken out of Vault, for commands and for an outage of Vault."""
+    """Yield the label writes that record which versions are deleted or destroyed in Vault.
+
+    Commands read these labels instead of Vault, and so does the leader during an outage of Vault.
+    """
     if target.hold and target.hold.reason == Reason.LOOKING_AGAIN:
         return  # a second read has yet to confirm Vault's answer
     for version in target.all_versions:
@@ -150,7 +154,10 @@ def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotat
 
 
 def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[Annotate]:
-    """Quarantine for all services the generation whose static role the next one needs."""
+    """Quarantine a static password on which tasks fail, so that its role can be rotated again.
+
+    The quarantine applies to all services.
+    """
     if target.failing:
         why = "tasks fail on it since its bake, and the next password needs its role"
         put = {
@@ -163,11 +170,11 @@ def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[
 
 
 def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
-    """Drop the labels of removed services, in one write for each version.
+    """Drop the labels about services that no longer exist, in one write for each version.
 
-    A recreated service has another id, so nothing is rolled back. Only a failure stays, until a
-    newer version is good (I15). The removal is confirmed just before the write: a read may be
-    inconsistent, or come from a manager that lags.
+    A recreated service has another id, so nothing is rolled back. Only the quarantine for a failure
+    stays, until a newer version is good (I15). That the service is gone is confirmed just before
+    the write: a read may be inconsistent, or come from a manager that lags.
     """
     chains: list[Chain] = []
     for version in swarm.versions:
@@ -194,7 +201,7 @@ def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
 
 
 def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a newer version is good, and this one is no rollback target any more."""
+    """Return whether a version is retired or declared unused, and a newer version is good."""
     versions = swarm.versions_of(version.instance, version.secret)
     replaced = any(other.is_rollout_complete and version.order < other.order for other in versions)
     retired = version.leased.is_retiring_or_invalid if version.leased else version.declared_unused

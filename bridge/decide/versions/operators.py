@@ -123,7 +123,11 @@ def _complete_or_refuse(target: SecretTarget, request: OperatorRequest, context:
 def _drop_outdated_forget(
     name: str, request: OperatorRequest, tree: Tree, context: Context
 ) -> Chain:
-    """Drop a `forget` of a tree's secret that is still needed, or again, as by the next preview."""
+    """Drop a `forget` request for a tree's secret that is still mirrored, or is needed again.
+
+    For example, a stack that uses the secret may have been deployed again. The request is dropped
+    only after the tree has been listed again.
+    """
     # The path may have been deleted just before the request, whose time has only whole seconds.
     if context.vault.queried_at(tree.place) <= parse_seconds(request.at) + 1:
         return ()
@@ -215,7 +219,7 @@ def _forget(
 
 
 def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
-    """Return the hold that reports a refused request, until another one replaces it."""
+    """Return the hold that reports a refused request, until a new request replaces that request."""
     name = target.secret.name
     request = swarm.wishes.get(name)
     if request is None or not request.refused:
@@ -229,7 +233,7 @@ def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
 
 
 def _steps_after_refusal(target: SecretTarget, request: OperatorRequest) -> Steps:
-    """Return other ways to the goal of a refused request; none if the usual steps fit."""
+    """Return what an operator can do instead of a refused request; empty if the usual steps fit."""
     match request.do:
         case RequestCommand.ROLLBACK:
             steps = USUAL_STEPS[Reason.NO_WAY_BACK]
@@ -285,7 +289,10 @@ def _rollback(
 def _record_rollback_on_target(
     version: SecretVersion, request: OperatorRequest, target: SecretTarget
 ) -> Iterator[Annotate]:
-    """Leave a rollback on its target, for the writes before it that are not mirrored yet."""
+    """Yield the write that stores a rollback request in a label of the target version.
+
+    The label excludes versions that were written before the rollback, but are not mirrored yet.
+    """
     # A second rollback takes over from the first, whose target may now be pruned.
     earlier = (newer.rollback for newer in target.mirrors if newer.order > version.order)
     rollback = request if request.written_until else next(filter(None, earlier), None)
@@ -308,7 +315,7 @@ def _resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, .
 def _allow_withheld(
     target: SecretTarget, version: SecretVersion, request: OperatorRequest
 ) -> Iterator[Annotate]:
-    """Let services have a withheld version that an operator chose (I15)."""
+    """Yield the write that lets services have a withheld version that an operator chose (I15)."""
     if withheld := target.why_withheld(version):
         yield Annotate.for_version(
             version,
@@ -323,7 +330,10 @@ _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
 
 
 def _resync(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
-    """Return () once the current version is recreated, why it cannot be, or None meanwhile."""
+    """Check on a ``resync``: return () if done, a message if refused, or None while it waits.
+
+    It is done once Vault's current version is mirrored with the configured content.
+    """
     obstacle, shape = target.secret.source.not_remade, target.secret.content.shape
     if obstacle:
         return obstacle
@@ -380,7 +390,7 @@ def _rotate(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, .
 
 
 def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -> Annotate | None:
-    """Return the mark that revokes a generation without grace; None if none is needed."""
+    """Return the write that marks a generation for revocation without grace; None if needless."""
     leased = version.leased
     if leased is None or leased.ended:
         return None
@@ -406,7 +416,7 @@ def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -
 
 
 def _is_already_quarantined(version: SecretVersion, why: str, request: OperatorRequest) -> bool:
-    """Return whether an operator has quarantined a version, and a request gives no new reason."""
+    """Return whether an operator's quarantine for all exists, and the request has no new reason."""
     mark = version.asides.get("")
     return (
         mark is not None
@@ -434,7 +444,10 @@ def _quarantine_action(
 def _failed_label(
     version: SecretVersion, service_ids: Collection[str], request: OperatorRequest
 ) -> dict[str, str]:
-    """Return the label that remembers a failure whose mark is dropped: it may fail again."""
+    """Return the label ``failed`` if a failure's quarantine is about to be dropped or replaced.
+
+    The label remembers the failure, since the version may fail again.
+    """
     marks = (version.asides.get(service_id) for service_id in service_ids)
     return {FAILED: request.at} if any(mark and mark.by in FAILURE_CAUSES for mark in marks) else {}
 
@@ -455,7 +468,8 @@ def _retry(
 ) -> tuple[Annotate, ...]:
     """Return the label writes that retry failed versions, and resume blocked rollouts at once.
 
-    A service that somebody moved away loses its rollout record, and so is updated again.
+    If somebody moved a service off a version by hand, its rollout record is dropped, so that the
+    bridge updates the service again.
     """
     why = "an operator wants it tried again"
     blocked = (version for version in target.mirrors if version.blocks)
@@ -500,9 +514,10 @@ def _retry(
 
 
 def _failed_rollout_labels(version: SecretVersion, swarm: SwarmView) -> set[str]:
-    """Return the labels of the failed rollouts that services have been rolled back from.
+    """Return the names of the labels that record failed rollouts which were rolled back.
 
-    If one outlived its mark, Swarm's rollback would be judged again in place of a new try.
+    ``retry`` drops them with the quarantine. If such a record stayed, the bridge would judge
+    Swarm's old rollback again, instead of starting a new try.
     """
     labels = set()
     for service_id, mark in version.asides.items():
@@ -519,7 +534,7 @@ def _lift_quarantine_action(
 ) -> Annotate:
     """Return the write that drops quarantine marks, and the records of manual rollbacks.
 
-    If such a record stayed, the same traces would be read as a manual rollback again.
+    If such a rollout record stayed, the bridge would detect the same manual rollback again.
     """
     by_hand = (
         service_id

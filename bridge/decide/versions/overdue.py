@@ -30,11 +30,11 @@ from bridge.model.versions.source import Identity
 
 @dataclass(frozen=True, slots=True)
 class MaxAgeDeadline:
-    """The deadline that ``max_age`` sets for the content in use of a secret.
+    """The time at which the content that a secret's tasks use exceeds ``max_age``.
 
     Attributes:
-        overdue_at: The time from which it is overdue for rotation, seconds since the epoch.
-        notice: The notice to report; None if it is not overdue yet.
+        overdue_at: The time from which the secret is overdue for rotation, seconds since the epoch.
+        notice: The notice to report; None if the secret is not overdue yet.
     """
 
     overdue_at: float
@@ -74,7 +74,7 @@ def _describe_content(version: SecretVersion, content: ContentDates) -> str:
 def _steps(
     target: SecretTarget, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
 ) -> Steps:
-    """Return the steps that clear the notice.
+    """Return the steps that an operator can take to clear the notice of an overdue secret.
 
     Args:
         too_old: Content of this time or before is overdue.
@@ -99,7 +99,7 @@ def _steps(
 def running_content_created(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> float | None:
-    """Return the time of the oldest content that a live task has; None if no task runs with any."""
+    """Return when the oldest content in a live task was written; None if no task runs a version."""
     if not _has_running_task(versions, world):
         return None
     dates = content_dates_by_version(versions, world, ageless)
@@ -110,16 +110,19 @@ def running_content_created(
 def _version_with_oldest_content(
     versions: Iterable[SecretVersion], dates: Mapping[str, ContentDates], world: World
 ) -> SecretVersion | None:
-    """Return the live version with the oldest content; after a rollback in Vault, a later one."""
+    """Return the version with the oldest content among those that live tasks have.
+
+    This need not be the lowest version: `vault kv rollback` writes old content as a new version.
+    """
     live = (version for version in versions if version.id in world.swarm.live_ids)
     return min(live, key=lambda v: (parse_nanoseconds(dates[v.id].created), v.order), default=None)
 
 
 def oldest_running_version(versions: Iterable[SecretVersion], world: World) -> Identity | None:
-    """Return the oldest version that a live task has; None where no task runs with any.
+    """Return the oldest version that a live task has; None if no running task has any version.
 
-    The engine lists new tasks before they are started: a service that gets its first version still
-    runs without one then.
+    The engine lists new tasks before it starts them. A service that is getting its first version
+    still runs without the secret at that time.
     """
     versions = tuple(versions)
     return _oldest_live(versions, world) if _has_running_task(versions, world) else None

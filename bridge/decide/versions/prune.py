@@ -32,7 +32,7 @@ def protected_rollback_target_ids(
 
     Args:
         versions: The secret's mirrored versions, newest first.
-        source: The configured source; versions from elsewhere count as older than all of it.
+        source: The configured source. Versions from another source count as the oldest.
     """
     ordered = sorted(versions, key=lambda v: v.identity.source != source or v.outlived)
     usable = [
@@ -53,7 +53,7 @@ def protected_rollback_target_ids(
 
 @dataclass(frozen=True, slots=True)
 class Pruning:
-    """The removals that are due now, and the times at which more may be."""
+    """The versions to remove now, and the times at which further versions become removable."""
 
     removals: tuple[RemoveSecret, ...]
     wake: tuple[float, ...]
@@ -65,8 +65,8 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     1. A needed version stays: see ``SwarmView.needed_ids`` (I1). So does a hand-made one that Vault
        lacks, since nobody could recreate it.
     2. Rollback targets stay: see ``protected_rollback_target_ids`` and ``_newest_good``.
-    3. A version that was destroyed in Vault goes early: its value must be kept nowhere. If some of
-       its files are needed, the others go.
+    3. A version that was destroyed in Vault is removed early: its value must be kept nowhere. If
+       some of its files are needed, only the other files are removed.
     4. Of the rest, the newest stay (see ``_retained``), and those younger than ``min_age``.
     """
     if _is_too_early_to_prune(target, swarm):
@@ -111,16 +111,20 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
 def _ids_recording_vault_seal(
     target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> set[str]:
-    """Return the ids of the versions whose labels keep Vault's service from its next try."""
+    """Return the ids of the versions whose labels record that their rollout sealed Vault.
+
+    Those labels hold back further updates of Vault's own service, so the versions must stay.
+    """
     sealing = versions_that_sealed_vault(target.mirrors, swarm)
     # A destroyed KV value must be kept nowhere; that of a revoked credential is harmless.
     return {version.id for version in sealing if version.leased or version.id not in destroyed}
 
 
 def _newest_good(target: SecretTarget) -> set[str]:
-    """Return the ids of the newest good and proved versions, if services may return to them.
+    """Return the ids of the newest good version, and of the newest that counts as working.
 
-    While no service runs a secret, any number of untried versions may follow them.
+    A version is left out if services may not return to it. ``retain.versions`` alone would not keep
+    these two: while no service runs the secret, any number of untried versions may follow them.
     """
     good = [v for v in target.mirrors if v.is_rollout_complete and not v.is_quarantined_for_all]
     served = [version for version in good if version.counts_as_working]
@@ -129,7 +133,11 @@ def _newest_good(target: SecretTarget) -> set[str]:
 
 
 def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[str]:
-    """Return the id of the command's target: deleted versions may fill ``retain.versions``."""
+    """Return the id of the version that ``rollback`` would choose, so that it is not pruned.
+
+    Versions that are deleted in Vault could otherwise use up ``retain.versions``. The set is empty
+    if only one version is retained.
+    """
     if retain.versions <= 1:
         return set()
     former = default_rollback_target(target.mirrors, facts_of=target.facts_of)
@@ -137,7 +145,7 @@ def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[st
 
 
 def _valid_generation_ids(target: SecretTarget) -> set[str]:
-    """Return the ids of the generations that have not ended.
+    """Return the ids of the generations that are not yet marked as expired or revoked.
 
     Without its Docker secret, nothing would rotate the static role of a former generation.
     """
@@ -155,14 +163,15 @@ def _partial_removals(
 def _file_removals(
     version: SecretVersion, newest: SecretVersion, swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
-    """Yield the removals of the files of a destroyed version that nothing names."""
+    """Yield a removal for each file of a destroyed version that nothing refers to."""
     if not version.file or not version.unused:
         return
     if version.id in swarm.used_ids or version.id in swarm.rollback_target_ids:
         return
     removable = [file for file in version.parts.values() if swarm.may_remove(file.id)]
     left = {file.id for file in version.parts.values() if file not in removable}
-    # The first file has the labels that withhold the version, so it outlasts every replaced value.
+    # The first file has the labels that withhold the version. So it is removed only once every
+    # remaining file has the same bytes as in the newest version.
     if left <= newest.unchanged and swarm.may_remove(version.id):
         removable.append(version.files[version.file])
     for file in removable:
@@ -178,7 +187,10 @@ def _file_removals(
 
 
 def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
-    """Return the removals of files that no version names; they free names for this plan."""
+    """Return the removals of Docker secrets that hold a file of an incomplete or removed version.
+
+    They free names that the same plan may need for new versions.
+    """
     return [
         RemoveSecret(
             secret=stray.labels[SECRET],
@@ -222,7 +234,11 @@ def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
 def _retained(
     versions: Sequence[SecretVersion], target: SecretTarget, retain: Retain
 ) -> frozenset[str]:
-    """Return the ids of the versions that stay: ``retain.versions`` from each of three groups."""
+    """Return the ids of the versions that ``retain.versions`` keeps.
+
+    The limit applies separately to all versions, to the usable versions, and to the usable versions
+    without any failure or quarantine.
+    """
     # Services are rolled back to these, and a redeployed service begins with the newest of them.
     usable = [v for v in versions if v.id not in target.ended and not v.is_quarantined_for_all]
     # An operator who rolls back needs a version that no service has failed on.
@@ -254,7 +270,7 @@ def _removal(target: SecretTarget, version: SecretVersion, why: str) -> RemoveSe
 
 
 def why_still_needed(versions: Collection[SecretVersion], swarm: SwarmView) -> str:
-    """Describe what still needs any of the versions; empty if nothing is known to."""
+    """Describe the services, tasks or aliases that need any of the versions; empty if none does."""
     ids = frozenset(version.id for version in versions)
     referring = {s.name for secret_id in ids for s in swarm.services_by_secret.get(secret_id, ())}
     if referring:

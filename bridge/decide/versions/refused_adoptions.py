@@ -26,13 +26,13 @@ from bridge.model.swarm.engine_rights import GUARD_REFUSAL_PREFIX, guard_rule_in
 from bridge.model.text.times import parse_seconds
 
 _UNCONFIGURED_SECRET_RULE = "name"  # noqa: S105 a message, not a value
-"""The guard's rule for a secret that its configuration lacks."""
+"""The rule by which the guard refuses a secret that is not in the guard's configuration."""
 
 
 def refused_by_guard(
     secret: DesiredSecret, request: OperatorRequest, notes: Iterable[Annotate], context: Context
 ) -> OperatorRequest | None:
-    """Return the refused request to store, if the guard has refused a write of an adoption."""
+    """Return an ``adopt`` request marked as refused, if the guard has refused one of its writes."""
     if request.do != RequestCommand.ADOPT:
         return None
     for note in notes:
@@ -51,7 +51,10 @@ def refused_by_guard(
 
 
 def is_final_adoption_refusal(key: str, backoff: Backoff) -> bool:
-    """Return whether a backoff is of a write that is not retried: its request reports it."""
+    """Return whether a backoff comes from the guard's refusal of an adoption's write.
+
+    That write is not retried, and the refused request already reports the failure.
+    """
     return key.endswith(f" {Reason.ADOPTED}") and _refusing_guard_rule(backoff) is not None
 
 
@@ -73,7 +76,11 @@ def _remedy(secret: DesiredSecret, docker_name: str) -> str:
 
 
 def with_adoptions_retried(world: World, desired: Desired) -> World:
-    """Return the world in which such requests are pending again, if they may succeed now."""
+    """Return the world with refused adoptions pending again, if they may succeed now.
+
+    This applies to adoptions that the guard refused, once ``adopt_names`` has changed or the
+    hand-made Docker secrets are gone.
+    """
     requests = world.swarm.wishes
     if all(request.refused_with is None for request in requests.values()):
         return world

@@ -1,4 +1,7 @@
-"""Say what a secret has lost since somebody removed Docker secrets that Docker called unused."""
+"""Report that somebody has removed the Docker secret of a current version or rollback target.
+
+Docker calls every secret that no spec names unused, so a clean-up of the swarm may remove it.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,10 @@ from bridge.model.reasons import Reason
 
 
 def removal_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
-    """Return a notice for each secret with a removed version that matters, by secret name."""
+    """Return a notice for each secret whose current version or rollback target was removed.
+
+    The result is by secret name.
+    """
     notices = {}
     for target in targets:
         name = target.secret.name

@@ -1,4 +1,7 @@
-"""Pick the rollback target, for the bridge itself, the command, and the advice to run that."""
+"""List the versions that a rollback may return to.
+
+Automatic rollbacks, the `rollback` command and the advice to run it all use this list.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +17,13 @@ def rollback_targets(
     purpose: HandoutPurpose,
     facts_of: Callable[[SecretVersion], VersionFacts],
 ) -> list[SecretVersion]:
-    """Return the usable versions before ``current``: newest first, and those that failed last.
+    """Return the usable versions that are older than ``current``, in order of preference.
+
+    They keep the order of ``versions``, which is newest first. Versions that have failed come last,
+    unless the service has baked on them.
 
     Args:
-        current: None for a version that is not mirrored yet.
+        current: The version to leave; None if it is not mirrored yet.
     """
     sound, failed = [], []
     for version in versions:

@@ -1,4 +1,7 @@
-"""Finds the failed rollouts that have sealed Vault, and that no operator has answered yet."""
+"""Find the versions whose failed rollout to Vault's own service has left Vault sealed.
+
+A version no longer counts once an operator has run `retry`, or the service has a newer version.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,10 @@ from bridge.model.swarm.view import SwarmView
 def version_that_sealed_vault(
     versions: Sequence[SecretVersion], service: Service
 ) -> SecretVersion | None:
-    """Return the one of a secret's versions, newest first, whose failed rollout sealed Vault."""
+    """Return the version whose failed rollout to a service sealed Vault; None if there is none.
+
+    ``versions`` are the versions of one secret, newest first.
+    """
     for version in versions:
         if service.id in version.sealed and version.failed_or_blocked_at(service.id):
             return version
@@ -24,7 +30,7 @@ def version_that_sealed_vault(
 def versions_that_sealed_vault(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[SecretVersion]:
-    """Yield the ``version_that_sealed_vault`` of each service that has one."""
+    """Yield, for each service, the version whose failed rollout to it sealed Vault, if any."""
     for service_id in {service_id for version in versions for service_id in version.sealed}:
         service = swarm.service_by_id.get(service_id)
         if service and (version := version_that_sealed_vault(versions, service)):

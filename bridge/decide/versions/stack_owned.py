@@ -1,4 +1,4 @@
-"""Docker secrets that a stack created from a ``file:``, and the bridge's release of them.
+"""Detach adopted Docker secrets from the stack that created them from a ``file:``.
 
 ``docker stack rm`` removes every Docker secret that has the stack's label.
 """
@@ -16,12 +16,12 @@ from bridge.model.swarm.view import SwarmView
 
 
 def stack_label(docker_secret: DockerSecret) -> frozenset[str]:
-    """Return the label that ties a Docker secret to a stack, if it has that."""
+    """Return the name of the stack label as a set to drop; empty if the Docker secret lacks it."""
     return frozenset({STACK_LABEL}).intersection(docker_secret.labels)
 
 
 def detach_from_stacks(instance: str, swarm: SwarmView) -> Iterator[Annotate]:
-    """Take the instance's Docker secrets out of their stacks, whoever has adopted them."""
+    """Yield the writes that drop the stack label from each of the instance's Docker secrets."""
     for docker_secret in swarm.secrets:
         if STACK_LABEL not in docker_secret.labels:
             continue

@@ -67,9 +67,11 @@ class SecretTarget:
         vault_version: Vault's current version number, or that of the newest generation; None if
             Vault gave no answer.
         current: Vault's current version; None if there is no readable one.
-        destroyed: Ids of the versions that are destroyed in Vault, or whose credential has ended.
+        destroyed: Ids of the versions that are destroyed in Vault, or whose credential is no longer
+            valid.
         deletions: The versions that were deleted or destroyed in Vault, by id.
-        outlived: The versions that a restore of Vault lost, and that have no label for it yet.
+        outlived: The versions that a restore of Vault lost, and that are not quarantined for that
+            yet.
         failing: A generation to quarantine now, so that its static role becomes free.
         ended: Ids of the generations that no further service may get.
         presumed_expired_ids: Ids of the generations past their last known expiry, which Vault has
@@ -80,8 +82,8 @@ class SecretTarget:
         hold: The reason why Vault's current version is not the target.
         is_rotation_unfinished: Whether a request for a new generation would wait for the rollout of
             the newest.
-        unread: Whether an unreadable Docker secret may be a version of this secret. No service is
-            updated then.
+        unread: Whether a Docker secret that could not be parsed may be a version of this secret. No
+            service is updated then.
         not_remade: The reason why an operator's ``resync`` does not recreate the current version.
     """
 
@@ -113,7 +115,7 @@ class SecretTarget:
 
     @property
     def newest_usable(self) -> SecretVersion | None:
-        """The newest version that has not ended and is not quarantined for all; or None."""
+        """The newest version that is neither in ``ended`` nor quarantined for all; or None."""
         for version in self.mirrors:
             if not version.is_quarantined_for_all and version.id not in self.ended:
                 return version
@@ -146,7 +148,10 @@ class SecretTarget:
     chosen = operator_rollback_target  # released name
 
     def deletion_of(self, version: SecretVersion) -> Deletion:
-        """Return a version's deletion in Vault, unless an operator chose it despite that."""
+        """Return whether Vault has deleted or destroyed a version, as a ``Deletion``.
+
+        A deletion does not count if an operator accepted it when rolling back to the version.
+        """
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
@@ -160,7 +165,7 @@ class SecretTarget:
         return f"{version.docker_name} {cause.value}" if cause else None
 
     def good_version_before(self, version: SecretVersion, service_id: str) -> SecretVersion | None:
-        """Return the newest good version before another one that a service may get; or None."""
+        """Return the newest good version before ``version`` that a service may get; or None."""
 
         def facts_of(other: SecretVersion) -> VersionFacts:
             return replace(self.facts_of(other), service_id=service_id)
@@ -171,7 +176,8 @@ class SecretTarget:
     def ids_quarantined_by_adoption(self, service_id: str) -> set[str]:
         """Return the ids of the versions that only an adoption has quarantined for a service.
 
-        The bridge does not update the service to these, but neither does it roll them back.
+        The bridge does not update the service to these versions. If the service gets one in another
+        way, the bridge does not roll the service back.
         """
         return ids_quarantined_by_adoption(self.mirrors, service_id)
 
@@ -199,7 +205,7 @@ class SecretTarget:
             if version.is_quarantined_for(service_id) or version.id in self.ended:
                 continue
             if newer_is_blamed and self._is_superseded_unproven(version, service_id):
-                continue  # it may be as bad, and a good one is known
+                continue  # it may be as bad as the newer version, and a good version exists
             # After a failure, prefer a version that has not failed too. Otherwise a rollback after
             # ``retry`` would try each of them in turn.
             if not failed_on_newer or version.is_baked_or_never_failed(service_id):
@@ -277,7 +283,10 @@ def find_target(
 def _current_in_vault(
     secret: DesiredSecret, vault: VaultView, now: float
 ) -> tuple[int | None, Identity | None, Hold | None]:
-    """Return Vault's current version number, and that version or the hold that stands for it."""
+    """Return Vault's current version number, its identity, and a hold if it cannot be used.
+
+    Either the identity or the hold is None.
+    """
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
         return unusable_version_number(document), None, _unreadable_hold(secret, document, vault)
@@ -306,10 +315,10 @@ def _deletions_seen_before_outage(
     memory: Memory,
     now: float,
 ) -> dict[str, Deletion]:
-    """Return the deletions that follow if Vault's last answer before an outage missed the path.
+    """Return the versions that count as deleted because their path was missing before an outage.
 
-    They are in no label yet if the outage came before the confirmation, or while many paths were
-    missing.
+    The result is by version id, and empty while Vault answers. No label records these deletions if
+    the outage began before a second read confirmed them, or while many paths were missing.
     """
     confirmation = memory.second_looks.get(secret.name)
     document = vault.result_for(secret.source)
@@ -325,7 +334,7 @@ def _deletions_seen_before_outage(
 
 
 def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
-    """Return a version's deletion by Vault's answer, or else by its stored label."""
+    """Return a version's deletion state from Vault's answer, or else from the version's label."""
     if version.deletion == Deletion.DESTROYED:
         return version.deletion  # final, even if a restore of Vault brings the version back
     if vault.inferred:
@@ -338,7 +347,7 @@ def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
 def _target_for_current_version(
     target: SecretTarget, current: Identity, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
-    """Return the target that leads to Vault's current version, or the hold that prevents it."""
+    """Return the target, with the action or hold that Vault's current version calls for."""
     secret = target.secret
     order = current.order
     higher = tuple(version for version in target.mirrors if order < version.identity.order)
@@ -373,7 +382,10 @@ def _with_creation(
     swarm: SwarmView,
     memory: Memory,
 ) -> SecretTarget:
-    """Return the target that mirrors a new version, or recreates one for ``resync``."""
+    """Return the target with the action that mirrors a new version, or redoes it for ``resync``.
+
+    If the Docker secret cannot be created, the target has the reason instead.
+    """
     remade = copies[0].remade + 1 if copies else 0
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
@@ -389,7 +401,11 @@ def _with_creation(
 
 
 def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:
-    """Return whether somebody has removed all files of a version, or one that a service awaits."""
+    """Return whether a version must be mirrored again, because its Docker secrets were removed.
+
+    That is so if all its files are gone, or a file that a service still has to get. A quarantined
+    version is never recreated.
+    """
     if version.quarantined:
         return False  # its replacement would be tried again (I11)
     if not (version.removed or version.file):
@@ -403,7 +419,11 @@ def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: Swarm
 def _files_services_need(
     version: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[str]:
-    """Yield the files of a version that services have of an older one, or are listed for."""
+    """Yield the files of a version that services still have to get.
+
+    A service needs the files that it has from an older version. If the version's first Docker
+    secret was removed, a listed service also needs the configured files that it lacks.
+    """
     for other in swarm.versions_of(version.instance, version.secret):
         if other.order < version.order:
             for service in swarm.services_by_secret.get(other.id, ()):
@@ -420,7 +440,7 @@ def _files_services_need(
 def _with_replacement(
     target: SecretTarget, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
-    """Return the target that mirrors Vault's current version again, after a removal."""
+    """Return the target with the action that recreates the removed current version, or a hold."""
     # If nothing is left of it, the new Docker secret takes its name and its place.
     remade = version.remade if version.is_gone else version.remade + 1
     creation = _create_action_or_hold(target, version.identity, remade, instance, swarm, memory)
@@ -434,10 +454,11 @@ def _with_replacement(
 def _was_written_after_restore(
     current: Identity, copies: tuple[SecretVersion, ...], higher: tuple[SecretVersion, ...]
 ) -> bool:
-    """Return whether Vault's current version was written after mirrored ones of higher numbers.
+    """Return whether Vault's current version was written after the versions in ``higher``.
 
-    If so, Vault was restored from a snapshot and written to since. If not, a standby that lags
-    still shows a version that was written, and mirrored, before them.
+    Those are the mirrored versions with higher numbers. If it was, Vault was restored from a
+    snapshot and written to since. Otherwise Vault shows an older version, as a lagging standby
+    does.
     """
     for version in higher:
         if parse_nanoseconds(current.created) <= parse_nanoseconds(version.identity.created):
@@ -509,7 +530,7 @@ def _create_action_or_hold(
             earlier = versions_to_compare_flaws(secret.name, current, target.all_versions, swarm)
             return replace(action, predecessors=earlier)
         if (secret.content.files or secret.content.lease) and not swarm.is_managed(holder.id):
-            continue  # such a secret adopts nothing, so the hand-made name would stay taken
+            continue  # a secret with files or a lease cannot adopt it, so try the next name
         if not _is_own(holder, instance, swarm):
             break
         # This bridge has the name for another path, an earlier life of the path, or another secret
@@ -545,7 +566,7 @@ def _create_action(
 def _as_resync(
     action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
 ) -> CreateSecret:
-    """Return the action for a version that is already mirrored, and that ``resync`` recreates."""
+    """Turn the action that creates a version into the action that recreates it for ``resync``."""
     requester = requested_by_label(swarm.wishes.get(action.secret), RequestCommand.RESYNC)
     number = action.identity.version
     return replace(
@@ -560,7 +581,11 @@ def _as_resync(
 def _former_copy(
     target: SecretTarget, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
-    """Return the copy that makes a new one needless if their bytes are equal; or None."""
+    """Return the existing copy of a version that ``resync`` compares the new bytes with.
+
+    If the bytes are equal, no new copy is needed. The result is None if the existing copy could not
+    take the place of a new copy.
+    """
     usable = target.newest_usable
     former = usable if usable is not None and usable in copies else copies[0]
     docker_secret = swarm.secret_by_id.get(former.id)
@@ -605,7 +630,11 @@ def secret_occupying_name(
 def content_verdict_for(
     secret: DesiredSecret, identity: Identity, swarm: SwarmView, memory: Memory
 ) -> ContentVerdict | None:
-    """Return the verdict on this content of this version, from memory or the state config."""
+    """Return the verdict that refused a version's content; None if there is none.
+
+    The verdict comes from memory or the state config. It counts only if it was reached with the
+    content settings that the secret has now.
+    """
     for verdict in (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)):
         if verdict and verdict.identity == identity and verdict.shape == secret.content.shape:
             return verdict

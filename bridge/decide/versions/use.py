@@ -1,4 +1,8 @@
-"""The evidence behind ``good`` and ``unused``: which files were tried, and which values are needed.
+"""Check the evidence for marking a version ``good``, and the older versions ``unused``.
+
+Say that `db_v2` replaces `db_v1`. `db_v2` is not good while a service takes a file of it that no
+task has run with. `db_v1` is not unused while a task has it, while tasks fail on `db_v2`, or if
+both versions have the same value.
 
 Labels, ``status`` and the status in Vault all use these rules, so that they agree (I16).
 """
@@ -28,17 +32,18 @@ def ids_with_needed_value(
     """Return the ids of the older versions whose value is in use, or may be needed again.
 
     Args:
-        has_hand_made: The answer of ``Context.has_hand_made`` for their path.
+        has_hand_made: Whether a hand-made Docker secret may hold a former value of the versions'
+            path.
     """
     if has_hand_made:
-        return {version.id for version in older}  # it may have the value of any of them
+        return {version.id for version in older}  # the hand-made value may equal any of them
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
     if is_unconfirmed or has_recent_failures(newest, swarm, now):
         return {version.id for version in older}  # the newest may yet turn out to be bad
     same = same_value_ids(newest, older)
     needed = {v.id for v in older if v.id in same or _is_in_use(v, newest, swarm)}
     if newest.quarantined:
-        # Services are about to leave it, and whoever revoked the value before would lock them out.
+        # Services are about to roll back. Revoking the previous value would lock them out.
         needed.update([version.id for version in older if not version.quarantined][:1])
     return needed
 
@@ -55,18 +60,19 @@ def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) 
             return True
     if not swarm.standing_in_files:
         return False  # no skipped service keeps any file
-    # A skipped service may keep a file for ever; that counts once the newest version replaces it.
+    # A service that skips updates may keep an unchanged file for ever. That file counts as a use
+    # only if its bytes differ from those of the newest version.
     kept = (file.id for file in version.files.values() if file.id in swarm.standing_in_files)
     return not newest.unchanged.issuperset(kept)
 
 
 def has_recent_failures(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
-    """Return whether tasks have failed on a version lately, so that older ones may be needed."""
+    """Return whether tasks failed on a version recently, so that a rollback may be needed."""
     return any(recent_failures_on(newest, swarm, now))
 
 
 def recent_failures_on(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield the tasks that a version may have made fail within ``LATELY`` seconds."""
+    """Yield the tasks that failed within ``RECENT_FAILURE_SECONDS``, perhaps due to a version."""
     for history in swarm.histories_on(version.id):
         for task in history.recent_failures(now):
             if _may_be_to_blame(version, task, swarm, now):
@@ -74,12 +80,12 @@ def recent_failures_on(version: SecretVersion, swarm: SwarmView, now: float) -> 
 
 
 def has_failures_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
-    """Return whether a slot fails again and again on a version, even if its task is up just now."""
+    """Return whether a replica fails repeatedly on a version, even if its task is up just now."""
     return any(tasks_delaying_success(version, swarm, now))
 
 
 def tasks_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield ``TaskHistory.failures_delaying_success`` for all services of a version."""
+    """Yield the tasks that recently failed on a version, after an earlier failure in their slot."""
     for history in swarm.histories_on(version.id):
         yield from history.failures_delaying_success(version.id, now)
 
@@ -94,27 +100,30 @@ def must_delay_success(version: SecretVersion, swarm: SwarmView, now: float) -> 
 def tasks_that_may_hide_crashes_on(
     version: SecretVersion, swarm: SwarmView, now: float
 ) -> Iterator[Task]:
-    """Yield ``TaskHistory.tasks_that_may_hide_crashes`` for all services of a version."""
+    """Yield the young tasks of a version's services whose predecessors may have crashed unseen.
+
+    Swarm's task history may be too short to show a crash loop.
+    """
     for history in swarm.histories_on(version.id):
         yield from history.tasks_that_may_hide_crashes(now)
 
 
 def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: float) -> bool:
-    """Return whether a version may be why a task failed, rather than another one that it had."""
+    """Return whether a version may have made a task fail, and not another of the task's secrets."""
     others = task.secret_ids - {newest.id}
     if newest.id not in task.secret_ids:
         return False
     if not others <= swarm.secret_by_id.keys():
-        return False  # the other one was pruned since
+        return False  # another of the task's Docker secrets was pruned since
     for other in filter(None, map(swarm.version_by_id.get, others)):
         if task.seen <= other.created:
-            continue  # the service has skipped it since: the task ran on an earlier one
+            continue  # the service skipped that version: the task ran on an earlier one
         if _was_other_version_unproven(other, newest, task.service_id):
-            return False  # the service had yet to prove the other one
+            return False  # the service had yet to prove the other secret's version
         if other.id in swarm.service_by_id[task.service_id].secret_ids:
             continue  # nothing tells the two apart while the service has both
         if other.is_quarantined_for(task.service_id) or now - task.seen >= RECOVERY_PERIOD:
-            return False  # the other one has a verdict, or replacing it has ended the failures
+            return False  # the other version is quarantined, or replacing it ended the failures
     return True
 
 
@@ -138,10 +147,10 @@ def services_with_untried_files(
     *,
     undecided: Collection[str] = (),
 ) -> list[str]:
-    """Return the names of the services that take a file of a version which no task has run.
+    """Return the names of the services that need a file of a version that no task has tried.
 
-    A skipped service vouches only for the files that it kept. The files of a leased credential are
-    one login, so any of them proves it.
+    A service that skipped the update, because its files were unchanged, proves only those files.
+    The files of a leased credential make up one login, so trying any of them proves all.
 
     Args:
         undecided: Ids of the services whose tasks do not count yet.
@@ -163,7 +172,7 @@ def services_with_untried_files(
 
 
 def _files_of_jobs_and_unplaced(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
-    """Return the files of any version that jobs take, and services that cannot be scheduled."""
+    """Return the secret's files that each job or unschedulable service takes, by service name."""
     takes: dict[str, set[str]] = {}
     for other in swarm.versions_of(version.instance, version.secret):
         for service in swarm.services_by_secret.get(other.id, ()):
@@ -190,7 +199,10 @@ def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
 def _services_with_files(
     version: SecretVersion, swarm: SwarmView
 ) -> Iterator[tuple[Service, set[str]]]:
-    """Yield a version's services with the files they take, also those back on an alias."""
+    """Yield each service that has a version, with the files that the service takes.
+
+    This includes services that finished the rollout, and that a deploy then moved back to an alias.
+    """
     for service in swarm.services_by_secret.get(version.id, ()):
         yield service, {ref.file for ref in service.references_to([version.id])}
     aliases = swarm.aliases_of(version.instance, version.secret)
@@ -201,7 +213,7 @@ def _services_with_files(
 
 
 def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a service that has finished its update to a version had a task on it."""
+    """Return whether a service has run a task on a version, given that its update has finished."""
     if version.has_baked(service.id):
         return True
     if service.completed and not service.is_job:

@@ -1,8 +1,12 @@
 """Decide whether a version may reach a task (I15).
 
+Say that somebody deletes version 1 in Vault while `api` is being updated from `db_v1` to `db_v2`.
+No rollout gives `db_v1` to a further service. But if `api` fails on `db_v2`, it is still rolled
+back to `db_v1`. So the answer depends on the cause, here a deletion, and on the purpose.
+
 Rollouts, rollbacks, ``render`` and the check of deploys all ask ``withholding_cause``. Where their
-answers differ, ``WITHHOLDING_EXCEPTIONS`` says how and why. Whoever looks for a version to turn to
-asks ``is_usable``.
+answers differ, ``WITHHOLDING_EXCEPTIONS`` says how and why. Code that chooses among versions asks
+``is_usable``, which also respects quarantines.
 """
 
 from __future__ import annotations
@@ -39,7 +43,7 @@ class WithholdingCause(Enum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VersionFacts:
-    """Knowledge about a version beyond its labels. A caller gives what it has.
+    """Facts about a version that its labels do not show. A caller fills in those that it knows.
 
     Attributes:
         deletion: Its deletion by Vault's latest answer; None to go by its label.
@@ -49,7 +53,7 @@ class VersionFacts:
         service_had_it: Whether that service has baked on it, or had it before its open rollout.
         is_newer: Whether it is newer than the version that the service has now.
         all_services_have_it: Whether all services of the secret have it already.
-        is_directly_previous: Whether no good version lies between it and the one in use.
+        is_directly_previous: Whether no good version lies between it and the version in use.
         is_quarantine_being_lifted: Whether a pending request lifts its quarantine.
         is_read_from_vault: Whether its bytes come from Vault, as those of an alias do.
     """
@@ -134,7 +138,7 @@ def is_usable(version: SecretVersion, purpose: HandoutPurpose, facts: VersionFac
 
 
 def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:
-    """Return a deletion, unless an operator chose the version despite it."""
+    """Return ``deletion``, or ``NONE`` if an operator accepted it in a rollback to the version."""
     return Deletion.NONE if deletion == version.allowed else deletion
 
 
