@@ -1,4 +1,4 @@
-"""Record and report deploys that named a retired version or none, and the releases lost to them.
+"""Record and report deploys that gave a service a retired version, or took its secret away.
 
 The rollout rules repair such a service like any other drift. Without this step nobody would learn
 that the next deploy does it again, or that Swarm has undone a release.
@@ -12,9 +12,9 @@ For example, a stack's file still names ``db_v1`` while the service runs on ``db
    *lost release* is a hold, since the service looks healthy while it runs the former release.
 4. The label is dropped once a later deploy has named the alias.
 
-A file that lacks the secret altogether takes the same steps, with an empty ``named``. The bridge
-puts a listed service's file back, which may be against its owner's will. So that notice outlasts
-the day, until the stack's file and the list agree.
+A stack file that lacks the secret altogether leads to the same steps, with an empty ``named``. If
+the configuration lists the service, the bridge gives it the secret again, which its owner may not
+want. So that notice stays beyond the day, until the stack file and the configuration agree.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ _WHY_PUT_BACK = {
 
 @dataclass(frozen=True, slots=True)
 class _ServiceSecret:
-    """One service with regard to one secret.
+    """One service and one of its secrets, with the facts needed to detect a stale deploy.
 
     Attributes:
         target: The secret and its versions; ``mirrors[0]`` is the newest.
@@ -80,7 +80,11 @@ class _ServiceSecret:
 def plan_stale_deploy_reports(
     targets: Iterable[SecretTarget], services: RolloutDecision, context: Context
 ) -> Decision:
-    """Return the labels to write, a hold for each lost release, and a notice for each deploy."""
+    """Return the label writes and notices for stale deploys, and a hold for each lost release.
+
+    A release is lost if Swarm rolled back a deploy that named a retired version, or lacked the
+    secret.
+    """
     decisions = []
     hand_made = hand_made_by_name(context.swarm)
     for target in targets:
@@ -102,7 +106,10 @@ def plan_stale_deploy_reports(
 def _forget_former_users(
     target: SecretTarget, services: RolloutDecision, context: Context
 ) -> Iterator[Annotate]:
-    """Drop the labels of services that are rid of the secret, and may get it again one day."""
+    """Yield the writes that drop the stale-deploy labels of services without the secret.
+
+    Otherwise the old warning would return if such a service got the secret again.
+    """
     recorded_ids = {service_id for version in target.all_versions for service_id in version.deploys}
     if not recorded_ids:
         return
@@ -156,7 +163,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
 
 
 def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether the deploy is why the service is not on the newest version."""
+    """Return whether a service is off the newest version because of a stale deploy."""
     newest = case.target.mirrors[0]
     if newest.created >= deploy.started:
         return False  # a later rotation rolls the service anyway
@@ -165,7 +172,7 @@ def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether a later deploy has named the secret, and Swarm has carried it out."""
+    """Return whether a later, correct deploy has finished, so a stale deploy can be forgotten."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
     if service.torn or deploy.named in aliases:
         return False
@@ -181,7 +188,7 @@ def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _was_deployed_on_alias(case: _ServiceSecret) -> bool:
-    """Return whether the spec has all its files, and names the alias because a deploy does."""
+    """Return whether a deploy, not the bridge, put the alias into a spec that lacks no file."""
     binding = case.binding
     if not binding.on_alias or binding.files.adds:
         return False
@@ -194,7 +201,10 @@ def _was_deployed_on_alias(case: _ServiceSecret) -> bool:
 
 
 def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iterator[Annotate]:
-    """Drop the labels, or the warning would return when a rotation takes the alias away."""
+    """Yield the writes that drop a service's stale-deploy labels from all versions.
+
+    Otherwise the warning would return when the next rotation moves the service off the alias.
+    """
     why = f"a later deploy of {service.name} {outcome}"
     for version in target.all_versions:
         if service.id in version.deploys:
@@ -203,7 +213,11 @@ def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iter
 
 
 def _is_corrected(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether the advice was followed, as far as the swarm and the configuration show."""
+    """Return whether the operator seems to have followed the advice about a stale deploy.
+
+    After a deploy that named a retired version, the secret must have gained an alias. After a
+    deploy that lacked the secret, a later deploy must have named the alias.
+    """
     if not deploy.named:
         return _was_deployed_on_alias(case)
     return bool(case.target.secret.aliases) and not deploy.aliased
@@ -215,7 +229,7 @@ def _find_stale_use(case: _ServiceSecret) -> RetiredVersionUse | None:
 
 
 def _deploy_that_dropped_file(case: _ServiceSecret) -> RetiredVersionUse | None:
-    """Return the deploy that has left a service without a file that it had; None if none has."""
+    """Return the deploy that took one of the secret's files from a service; None if none did."""
     service, binding = case.service, case.binding
     if binding.is_rollback or not binding.swap:
         return None
@@ -269,7 +283,10 @@ def _latest_deploy(
 
 
 def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
-    """Return whether a use is a new deploy; repeating one that changes nothing is not."""
+    """Return whether a use of a retired version comes from a later deploy than the recorded one.
+
+    Repeating the recorded deploy does not count if that changes nothing.
+    """
     if use.started <= stored.started:
         return False
     if use.rolled_back or use.name != stored.named:

@@ -1,4 +1,10 @@
-"""Switch a secret's aliases once no spec names them, or report why the switch waits."""
+"""Switch a secret's aliases once no spec names them, or report why the switch waits.
+
+Say that the alias `db` holds `db_v1`, and that `db_v2` has become good. A Docker secret cannot be
+changed, so the switch removes `db` and creates it again. Docker refuses the removal while a
+service's spec names `db`, so the switch waits until the rollout has moved all services off it.
+``versions/aliases.py`` chooses the version.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +75,10 @@ def plan_alias_switches(
 
 
 def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
-    """Return the file of each alias that holds a version and is not in its label, by id."""
+    """Return the aliases that hold a version, but that the version's label does not list yet.
+
+    The result maps each alias's id to its file.
+    """
     return {
         alias.id: alias.file
         for alias in swarm.aliases_of(version.instance, version.secret)
@@ -79,9 +88,10 @@ def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, s
 
 
 def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Record the aliases of an earlier release, or of a switch that was cut short.
+    """Yield the writes that list, in each version's label, the aliases that hold the version.
 
-    A clean-up may remove an alias as soon as no spec names it, while tasks still have it.
+    An entry is missing after an upgrade of the bridge, or an interrupted switch. A clean-up may
+    remove an alias as soon as no spec names it, and the label then shows which version tasks have.
     """
     for version in target.all_versions:
         if unrecorded := _unrecorded_aliases(version, context.swarm):
@@ -148,7 +158,10 @@ def _awaiting_proof_hold(
 
 
 def _quarantined_version_hold(target: SecretTarget, aliases: AliasState) -> Hold | None:
-    """Return the hold of a newest version that is set aside, where no service reports that."""
+    """Return a hold if the aliases lack the newest version because it is quarantined for all.
+
+    This is for a secret without services, where no service's hold reports the quarantine.
+    """
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest == aliases.held or target.create:
         return None
@@ -181,7 +194,10 @@ class _AliasSwitch:
         self._outdated_alias_ids = frozenset(alias.id for alias in aliases.outdated)
 
     def decide(self, updated: set[str]) -> Decision:
-        """Return the switch, or its hold; ``updated`` are the services updated in this cycle."""
+        """Return the switch, or the hold that delays it.
+
+        ``updated`` has the ids of the services that are updated in this cycle.
+        """
         hold = (
             self._missing_value_hold() or self._pause_or_window_hold() or self._in_use_hold(updated)
         )
@@ -208,7 +224,10 @@ class _AliasSwitch:
         return None
 
     def _pause_or_window_hold(self) -> Hold | None:
-        """Obey pauses and windows: the next deploy gives services the alias's value."""
+        """Return a hold if a pause or a closed window delays the switch.
+
+        A switch obeys both, since the next deploy gives services the alias's value.
+        """
         is_first = len(self._target.all_versions) == 1
         if self._aliases.urgent and (self._version.is_rollout_complete or is_first):
             return None
@@ -277,7 +296,11 @@ class _AliasSwitch:
         return failed_release(service, self._swarm, self._context.now) is not None
 
     def _in_task_hold(self) -> Hold | None:
-        """Keep an adopted secret for its tasks: no version is left to stand for its value."""
+        """Return a hold if tasks still have an alias that was adopted from a hand-made secret.
+
+        After the switch, no version would be left to show that those tasks use its value. The
+        switch to a good version waits only for tasks on a node that is down.
+        """
         for alias in self._aliases.outdated:
             tasks = self._swarm.tasks_by_secret.get(alias.id, ())
             if not tasks or not (alias.is_a_version or self._swarm.is_hand_made_alias(alias.id)):
@@ -297,7 +320,10 @@ class _AliasSwitch:
         return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
 
     def _previous_spec_users(self) -> list[Service]:
-        """Return the services whose previous spec names an alias, and can be replaced."""
+        """Return the services whose previous spec names an outdated alias, and can be replaced.
+
+        The switch replaces a previous spec by writing a label to the service.
+        """
         by_id: dict[str, Service] = {}
         for alias_id in sorted(self._outdated_alias_ids):
             for service in self._swarm.services_by_previous_secret.get(alias_id, ()):
@@ -305,7 +331,10 @@ class _AliasSwitch:
         return [service for service in by_id.values() if _is_safe_to_label(service, self._swarm)]
 
     def _is_in_foreign_update(self, service: Service) -> bool:
-        """Return whether replacing the previous spec would cost somebody's release its rollback."""
+        """Return whether a service is in an update other than the bridge's rollout of this version.
+
+        Replacing the previous spec would leave Swarm unable to roll that update back.
+        """
         rollout = self._rollouts.get(service.id)
         changes = rollout.status.changes if rollout else ()
         is_ours = any(
@@ -319,7 +348,10 @@ class _AliasSwitch:
         return rollout is not None and rollout.overdue_at <= self._context.now
 
     def _recreate_missing_aliases(self) -> Decision:
-        """Recreate the aliases that an interrupted switch removed, with the others' version."""
+        """Recreate the aliases that an interrupted switch removed, while the switch is held.
+
+        They get the version that the remaining aliases hold.
+        """
         held = self._aliases.held
         if not self._aliases.missing or held is None or held == self._version:
             return EMPTY_DECISION
@@ -371,7 +403,11 @@ class _AliasSwitch:
 
 
 def _is_safe_to_label(service: Service, swarm: SwarmView) -> bool:
-    """Return whether a label can be written without running a job; a Swarm job is left alone."""
+    """Return whether writing a label to a service leaves its tasks undisturbed.
+
+    The write must not run a job again, or upset tasks that wait for a node or a health check. A
+    service in one of Swarm's job modes is never labelled.
+    """
     if swarm.is_unplaced(service):
         return False  # after that write, Swarm would never place the tasks that wait for a node
     if swarm.history_of(service).is_start_first_awaiting_health():
@@ -397,7 +433,11 @@ def _turn_adopted_into_alias(target: SecretTarget, context: Context) -> Iterator
 
 
 def _unmanaged_alias_warnings(targets: Sequence[SecretTarget], context: Context) -> Iterator[Hold]:
-    """Warn of fixed names that no rotation reaches."""
+    """Yield a warning for each Docker secret that looks like an alias, but is never switched.
+
+    It is either an alias that is no longer configured, or another Docker secret with an alias's
+    name.
+    """
     swarm = context.swarm
     for target in targets:
         secret = target.secret

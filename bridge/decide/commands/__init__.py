@@ -1,1 +1,1 @@
-"""Operators' commands: which version a request means, and what it still waits for."""
+"""Rules for operators' commands: which version a command means, and what it still waits for."""

@@ -1,4 +1,14 @@
-"""Compare the version that a command has named with what the services have (I16)."""
+"""Check that services really have the version that a command waits for (I16).
+
+Say that an operator runs `vault-bridge approve db --wait` just after writing version 5. The bridge
+has not seen the write yet, so all services are `Synced` on `db_v4`. To report success now would be
+wrong. So the command remembers version 5 as an ``ExpectedVersion``:
+
+1. While ``is_newer_than_all`` is true, version 5 is not mirrored, and the command waits.
+2. If the leader refuses to mirror version 5, the command fails with ``why_unusable``.
+3. At the end, ``mismatch_messages`` names each service with another version, such as a `db_v6` that
+   was written meanwhile. The command succeeds only if there is no such service.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +27,14 @@ from bridge.model.vault.view import VaultErrors, unusable_version_number
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ExpectedVersion:
-    """A version that a command's ``--wait`` has to see.
+    """The version that a command with ``--wait`` waits for.
 
     Attributes:
-        created: As for ``Approval``.
-        is_named: Whether the command chose it. Otherwise it only has to be mirrored, and the
-            outcome is that of the secret's newest version.
+        created: The version's ``created_time`` in Vault, or ``NEXT_GENERATION`` for a credential
+            that is not issued yet.
+        is_named: Whether the command chose this version, as `rollback` and `approve` do, so that
+            services must end up on it. Otherwise it only has to be mirrored, and the command
+            reports on the secret's newest version.
     """
 
     secret: str
@@ -31,7 +43,7 @@ class ExpectedVersion:
     is_named: bool = True
 
     def is_newer_than_all(self, versions: Sequence[SecretVersion]) -> bool:
-        """Return whether neither this version nor a later one is mirrored."""
+        """Return whether this version is newer than all mirrored versions, so not mirrored yet."""
         return is_newer_than_mirrored(self.version, self.created, versions)
 
     def why_unusable(self, swarm: SwarmView, vault_errors: VaultErrors) -> str | None:
@@ -49,7 +61,7 @@ class ExpectedVersion:
         return None
 
     def mismatch_messages(self, plan: Plan) -> list[str]:
-        """Return a sentence for each service that has another version."""
+        """Return a message for each service on another version, if the command chose this one."""
         condition = next((c for c in plan.conditions if c.name == self.secret), None)
         if not self.is_named:
             return []

@@ -43,7 +43,7 @@ class PendingWork:
 
 
 def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> PendingWork | None:
-    """Return a request's outstanding work; None once it is carried out and its services rest.
+    """Return what a command still waits for; None once its request and rollouts are finished.
 
     Args:
         name: The secret; empty for all. The rollouts of other secrets are not awaited (I8).
@@ -66,9 +66,10 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
 
 
 def secrets_with_pending_step(plan: Plan) -> frozenset[str]:
-    """Return the secrets for which a verdict is being written, or an update is due or queued.
+    """Return the secrets for which a quarantine or a service update is planned or queued.
 
-    A failure hides that in their conditions, which are not final, however slow the next cycle is.
+    Their conditions may show only a failure. That result is not final, however long the next cycle
+    takes.
     """
     queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
     return frozenset((*_secrets_about_to_roll(plan), *queued))
@@ -80,7 +81,7 @@ def _update_affects_secret(name: str, service: ServiceCondition, plan: Plan) -> 
     if rollout is None or not plan.moving:
         return False
     if service.state == State.SYNCED:
-        return False  # every task has its version
+        return False  # every task has the version that it should have
     if rollout.phase == Phase.BAKING:
         return any(change.secret == name for change in rollout.changes)
     # Some rollbacks leave no record, so any other update may be this secret's.
@@ -148,9 +149,9 @@ def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
 
 
 def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> PendingWork | None:
-    """Return the former credentials that are not revoked yet; None if all are.
+    """Return the revocations of former credentials that a command waits for; None if none is left.
 
-    They are revoked once the newest is good, or all of its services are scaled to 0.
+    Former credentials are revoked once the newest is good, or all its services are scaled to 0.
 
     Args:
         versions: The mirrored versions of a secret, newest first.
@@ -173,13 +174,19 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
 
 
 def still_valid_former_generations(condition: Condition) -> list[int]:
-    """Return the generations that a finished rotation has left valid, since services went back."""
+    """Return the numbers of the older generations that still have a valid lease.
+
+    After a finished rotation, such a generation is left if services were rolled back to it.
+    """
     newest = condition.vault_version or 0
     return [lease.version for lease in condition.leases if lease.version < newest]
 
 
 def _newest_good_or_idle(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:
-    """Return the newest credential that is good; None while a newer one may still become so."""
+    """Return the newest credential that is good, or whose services are all scaled to 0.
+
+    The result is None while a newer credential may still become good.
+    """
     for version in valid:
         if version.quarantined and version.id not in swarm.used_ids:
             continue  # services have left it, even if it was good
@@ -191,7 +198,7 @@ def _newest_good_or_idle(valid: Iterable[SecretVersion], swarm: SwarmView) -> Se
 
 
 def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
-    """Return the work that follows a command which unblocks a credential's rotation.
+    """Return the wait for the next credential, after a command has unblocked its rotation.
 
     Args:
         versions: The mirrored versions of a secret, newest first.

@@ -1,7 +1,11 @@
 """Find the version that an operator's request means, from the shell or through Vault.
 
-A write to Vault counts for a request that follows it, even if no poll has seen it yet. So each
-function takes the metadata from a read that began after the request, or None if that failed.
+Say that an operator writes version 5 and runs `approve` at once. The approval is for version 5,
+even if no poll has seen that write yet. It is never for a version that was written after the
+command.
+
+So the functions here take the path's metadata from a read of Vault that began after the request, or
+None if that read failed.
 """
 
 from __future__ import annotations
@@ -53,12 +57,12 @@ class NotApproved:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ApprovalRequest:
-    """An approval that has no version yet.
+    """An operator's ``approve`` request, before it is bound to a version.
 
     Attributes:
         is_after_request: Returns whether an RFC 3339 time is after the request.
-        has_no_options: Whether it names one secret and has no option. No other accepts a damaged
-            value.
+        has_no_options: Whether the request names one secret and has no option. Only such a request
+            can approve a value that looks damaged.
     """
 
     terms: Approval
@@ -72,7 +76,11 @@ class ApprovalRequest:
         versions: Sequence[SecretVersion],
         document: KvDocument | None,
     ) -> Approval | NotApproved | None:
-        """Return the approval of the version that preceded the request; None if none waits."""
+        """Return the approval, bound to the newest version that was written before the request.
+
+        The result is ``NotApproved`` if that version cannot be approved, or if a newer version has
+        followed the request. It is None if no version waits for an approval.
+        """
         approval: Approval | NotApproved | None
         damaged = damage_awaiting_approval(secret.name, self.swarm) if secret else None
         if secret and damaged and document is None:
@@ -130,7 +138,7 @@ class ApprovalRequest:
         if approval.created == NEXT_GENERATION:
             rotation = self.swarm.wishes.get(versions[0].secret)
             return rotation is not None and self.is_after_request(rotation.at)
-        # A generation is as old as the request for it.
+        # For a generation, what counts is when its rotation was requested, not when it was issued.
         version = next((v for v in versions if approval.covers(v.identity)), None)
         if version and version.requested:
             return self.is_after_request(version.requested.created)

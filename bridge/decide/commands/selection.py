@@ -1,4 +1,4 @@
-"""Narrows a plan to the secrets that ``sync NAME...`` waits and answers for."""
+"""Narrow a plan to the secrets that ``sync NAME...`` waits for and reports on."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bridge.model.reasons import State
 
 @dataclass(frozen=True, slots=True)
 class SecretSelection:
-    """Some secrets of a configuration.
+    """The secrets that an operator has named in ``sync NAME...``.
 
     Attributes:
         names: Names of entries, or of secrets from trees and labels; empty for all secrets.
@@ -28,7 +28,7 @@ class SecretSelection:
 
     @property
     def are_all_configured(self) -> bool:
-        """Whether the configuration alone shows that each name is known."""
+        """Whether every name is an entry of the configuration, so that no tree must be listed."""
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
     def unreported_names(self, plan: Plan) -> list[str]:
@@ -37,7 +37,7 @@ class SecretSelection:
         return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
 
     def unknown_names(self, plan: Plan, world: World) -> list[str]:
-        """Return the names that are no secret, and no path of a tree either."""
+        """Return the names that match neither a secret nor a path in a tree."""
         names = self.unreported_names(plan)
         if not names:
             return []
@@ -45,7 +45,7 @@ class SecretSelection:
         return [name for name in names if not expanded_trees.has(name)]
 
     def filter_plan(self, plan: Plan, now: float) -> Plan:
-        """Return the work, holds and conditions of these secrets, and those of the instance."""
+        """Return the part of a plan that concerns the selected secrets, or the whole instance."""
         if not self.names:
             return plan
         # A tree's hold concerns only the names that have no secret because of it.
@@ -73,8 +73,9 @@ class SecretSelection:
     def is_finished(self, plan: Plan, now: float, *, leads: bool) -> bool:
         """Return whether ``sync`` may exit.
 
-        A leader works on all secrets, and no other bridge would judge the rollouts that it leaves.
-        It does not wait for the retries of other secrets.
+        The selected secrets must be finished. If ``sync`` is the leader, it also waits for the
+        rollouts and revocations of all other secrets, since no other bridge would watch them. It
+        does not wait for the retries of those secrets.
         """
         if not self.filter_plan(plan, now).finished:
             return False
@@ -93,7 +94,7 @@ def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> b
 
 
 def _updates_services(plan: Plan, conditions: Collection[Condition]) -> bool:
-    """Return whether a service waits for one of these secrets, is updated to it, or bakes."""
+    """Return whether a service awaits, gets or bakes a version of a secret in ``conditions``."""
     if any(service.is_rolling for condition in conditions for service in condition.services):
         return True
     # A failure or a hold may be shown instead, as during a rollback.

@@ -1,4 +1,6 @@
-"""Which versions of the request path are new, what each asks for, and what it cannot have meant.
+"""Find, parse and check the requests that operators write to the request path in Vault.
+
+Each version of that KV path is one request, such as `command=pause secret=db`.
 
 Somebody may write a secret value there by mistake, above all into the field ``secret``. So no
 message quotes what was written; it names only commands, fields and secrets that exist.
@@ -44,12 +46,12 @@ class BadRequest(BridgeError):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VaultRequest:
-    """One version of the request path, understood.
+    """An operator's request, parsed from one version of the request path in Vault.
 
     Attributes:
-        secret: Empty for all secrets.
-        other_secrets: For ``retry``: further secrets, which share its update.
-        version: For ``approve``: the only version that it may reach.
+        secret: The name of the secret; empty for all secrets.
+        other_secrets: For ``retry``: further secrets, which are retried in the same service update.
+        version: For ``approve``: the only version that the request may approve.
     """
 
     command: str
@@ -67,7 +69,7 @@ class VaultRequest:
 
 
 def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
-    """Return the numbers of the versions that have no answer yet, in the order of writing."""
+    """Return the version numbers of the requests that have no answer yet, oldest first."""
     numbers = sorted(document.versions)
     if log.answers:
         last = log.answers[-1]
@@ -83,7 +85,7 @@ def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
 
 
 def dropped_versions(log: RequestLog, document: KvDocument) -> range:
-    """Return the versions that Vault dropped (``max_versions``) before they were read."""
+    """Return the numbers of the requests that Vault dropped (``max_versions``) unread."""
     numbers = unanswered_versions(log, document)
     if not numbers or numbers[0] != min(document.versions):
         return range(0)
@@ -169,7 +171,8 @@ def require_no_later_command(
 ) -> None:
     """Raise ``BadRequest`` if a request would undo a pause or rollback that came after it.
 
-    That happens if no bridge ran for a while. Requests in Vault are in order among themselves.
+    That happens if no bridge ran for a while. Only commands from the shell are checked, since
+    requests in Vault are carried out in the order of writing.
 
     Args:
         written: Vault's ``created_time`` of the request.
@@ -184,7 +187,7 @@ def require_no_later_command(
 
 
 def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
-    """Return whether an operator with Docker has set this pause after a request was written."""
+    """Return whether a secret was paused from the shell after the time ``written``."""
     pause = swarm.pauses.get(name)
     if pause is None or pause.by.startswith(VAULT_OPERATOR_PREFIX):
         return False
@@ -194,7 +197,7 @@ def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
 def _commands_undone_by(
     request: VaultRequest, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[str, str]]:
-    """Yield each command of an operator with Docker that a request may undo, with its time."""
+    """Yield the name and time of each shell command that a request from Vault may undo."""
     if request.command not in ("resume", "retry"):
         return
     for name, pause in swarm.pauses.items():

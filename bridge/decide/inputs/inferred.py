@@ -55,7 +55,10 @@ def infer_vault_view(
 def _inferred_documents(
     desired: Desired, swarm: SwarmView, vault_errors: VaultErrors
 ) -> Mapping[Source, Document | Unreadable]:
-    """Return the inferred document of each path, from the secret that knows most about it."""
+    """Return each Vault path's metadata, as inferred from mirrored versions and leader errors.
+
+    If several secrets share a path, the secret with the highest version decides.
+    """
     paths: dict[Source, Document | Unreadable] = dict.fromkeys(desired.sources, NOT_QUERIED)
     for secret in desired.secrets:
         versions = swarm.versions_of(desired.instance, secret.name)
@@ -72,9 +75,10 @@ def _inferred_documents(
 def _with_roles_assumed_readable(
     paths: Mapping[Source, Document | Unreadable], desired: Desired, swarm: SwarmView
 ) -> Mapping[Source, Document | Unreadable]:
-    """Count a role as readable if it has issued a generation, and the leader reports no error.
+    """Return the paths, with each role counted as readable if it has issued a generation.
 
-    Only its TTLs are unknown, which holds nothing up.
+    A role for which the leader reports an error keeps that error. The TTLs of the other roles stay
+    unknown, which holds nothing up.
     """
     working = {
         secret.source: RoleDocument(0.0, 0.0)
@@ -86,7 +90,10 @@ def _with_roles_assumed_readable(
 
 
 def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
-    """Resolve the configuration by the swarm alone: trees give their mirrored, needed paths."""
+    """Expand the configuration's trees and the services' labels without reading Vault.
+
+    A tree contributes only the paths that are already mirrored, and still needed.
+    """
     return resolve(configured, World(_unqueried_vault(swarm.as_of), swarm)).desired
 
 

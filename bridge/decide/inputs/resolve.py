@@ -3,8 +3,8 @@
 Later steps treat the result as the configuration, and need not know where an entry came from.
 
 A label adds a service to a secret, like an entry below ``services:``. A label that is not granted
-or not valid is held, and holds up nothing else (I8). Removing a label removes nothing: the service
-still refers to a version, and is updated for that reason (``AskedBy.REFERENCE``).
+or not valid gets a hold, and holds up nothing else (I8). Removing the label does not take the
+secret away: the service still refers to a version, and so is still updated (``AskedBy.REFERENCE``).
 """
 
 from __future__ import annotations
@@ -92,7 +92,10 @@ def _needed_names(
 def _refused_adoption_holds(
     adopts: Map[str, OperatorRequest], secrets: Collection[str], configured: Desired
 ) -> Iterator[Hold]:
-    """Yield a hold for each refused adoption of a tree's name that has no secret to report it."""
+    """Yield a hold for each refused adoption of a name that a tree could give, but has not.
+
+    No secret of that name exists, so nothing else would report the refusal.
+    """
     for name, request in adopts.items():
         reported_elsewhere = name in secrets or not any(
             tree.could_produce_name(name) for tree in configured.trees

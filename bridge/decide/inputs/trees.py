@@ -1,8 +1,11 @@
-"""Turn the paths below a prefix into named secrets.
+"""Turn the KV paths below a tree's prefix into named secrets.
+
+Say that a tree lists 300 paths, and that services use two of them. Only those two become secrets,
+and only they are read. The rules are:
 
 1. A path is a secret while it is needed: a service requests its name or refers to a version of it,
-   or the tree mirrors all. So only the used ones of hundreds of paths are read. An alias that no
-   service names is kept up to date for the next deploy, until its path is deleted or forgotten.
+   or the tree mirrors all its paths. An alias that no service names is kept up to date for the
+   next deploy, until its path is deleted or forgotten.
 2. A mirrored and needed path stays a secret, whatever the listing says: the path may be missing in
    Vault, or the prefix may be unlistable (I9). Reading the path itself gives the reason. If a tree
    mirrors all, a mirrored path counts as needed while its folder cannot be listed.
@@ -10,8 +13,8 @@
    mirrored under a name keeps it; if none is, no path gets it. Each is held separately (I8).
 4. An entry in the configuration wins over a tree, for the same path and for the same name. Of two
    trees that give one path the same name, the first wins.
-5. If a tree exceeds ``max_secrets``, its mirrored paths go on and no new one begins. One hold
-   reports that; unneeded paths get none, since there may be very many.
+5. If a tree exceeds ``max_secrets``, its mirrored paths still rotate, but no further path is
+   mirrored. One hold reports that; unneeded paths get none, since there may be very many.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ from bridge.model.versions.source import Source
 
 @dataclass(frozen=True, slots=True)
 class _NameClaim:
-    """A path's claim to a secret name."""
+    """A path in a tree, and the secret name that the tree would give it."""
 
     tree: Tree
     name: str
@@ -48,11 +51,12 @@ class _TreeListing:
     """The listed paths of all trees.
 
     Attributes:
-        claims: By name in lower case, since Docker's names are unique regardless of case.
+        claims: The paths that would get each name, by name in lower case, since Docker's names are
+            unique regardless of case.
         invalid_or_contested: The names that Docker does not allow, or that several paths claim.
         always_mirrored: The names that are mirrored whether anything needs them or not.
-        counts: The number of paths in each tree. A tree with too many adds nothing to ``odd`` or
-            ``always``.
+        counts: The number of paths in each tree. A tree with too many adds nothing to
+            ``invalid_or_contested`` or ``always_mirrored``.
     """
 
     claims: Mapping[str, tuple[_NameClaim, ...]]
@@ -77,11 +81,11 @@ class ExpandedTrees:
     _inferred: bool = False
 
     def has(self, name: str) -> bool:
-        """Return whether a path of this name is listed."""
+        """Return whether any tree lists a path that would get this secret name."""
         return any(claim.name == name for claim in self._listed.claims.get(name.lower(), ()))
 
     def why_missing(self, name: str) -> Hold | None:
-        """Return the hold that explains why a name has no secret; None if there is none."""
+        """Return the hold that explains why no tree gives a secret of this name; or None."""
         trees = [tree for tree in self._trees if tree.could_produce_name(name)]
         of_trees = (self.holds.get(tree.name) for tree in trees)
         why = self.holds.get(name) or next(filter(None, of_trees), None)
@@ -168,7 +172,12 @@ class _NameResolver:
                 yield version.secret
 
     def names_kept_without_service(self, vault: VaultView) -> Iterator[str]:
-        """Yield the mirrored names that stay without any service, while their path may exist."""
+        """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
+
+        These are secrets with an alias, and all mirrored secrets of a tree that mirrors all but
+        cannot be fully listed. A name is left out once its path is known to be gone, or after
+        `forget`.
+        """
         for tree in self.configured.trees:
             unlisted = self._unlisted_folders(tree, vault)
             for version in self._versions_kept_without_service(tree, is_whole=not unlisted):
@@ -183,7 +192,11 @@ class _NameResolver:
     def _versions_kept_without_service(
         self, tree: Tree, *, is_whole: bool
     ) -> Iterator[SecretVersion]:
-        """Yield the versions with an alias, or all if they stand in for a tree's listing."""
+        """Yield the versions that keep a tree's secret mirrored even without a service.
+
+        These are the versions that an alias holds. If the tree mirrors all and its listing is
+        incomplete, all versions count, in place of the listing.
+        """
         swarm = self.swarm
         ids = swarm.version_by_id.keys() if tree.mirror_all and not is_whole else swarm.aliased_ids
         for version in filter(None, map(swarm.version_by_id.get, ids)):
@@ -208,11 +221,11 @@ class _NameResolver:
         return ("",)
 
     def assign_name(self, lower: str, needed: set[str]) -> tuple[DesiredSecret | None, Hold | None]:
-        """Return the secret of a name, and the hold of the paths that do not get that name.
+        """Return the secret that gets a name, and a hold for the paths that claim the name in vain.
 
         Args:
             lower: The name in lower case.
-            needed: The spellings of it that are needed.
+            needed: The spellings of the name, in upper or lower case, that are needed.
         """
         claims, mirrored = self._claims(lower, needed)
         if not claims:
@@ -231,7 +244,7 @@ class _NameResolver:
         return chosen.tree.secret(chosen.name, chosen.source), hold
 
     def _claims(self, lower: str, needed: set[str]) -> tuple[list[_NameClaim], _NameClaim | None]:
-        """Return the paths that claim a name, and the one that is mirrored under it."""
+        """Return the paths that claim a name, and the path that is already mirrored under it."""
         claims = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
         others = {claim.name for claim in claims} - needed
         mirrored = self._mirrored_claim([*sorted(needed), *sorted(others)])
@@ -240,7 +253,7 @@ class _NameResolver:
         return claims, mirrored
 
     def _why_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
-        """Return why no path gets a name; empty if one does."""
+        """Return why no path gets a name, as the end of a message; empty if ``chosen`` gets it."""
         if lower in self.entries:
             return ", which is listed below `secrets`"
         if not is_valid_name(chosen.name):
@@ -248,7 +261,7 @@ class _NameResolver:
         return "" if alone else ", and that is one name to Docker"
 
     def _mirrored_claim(self, names: Iterable[str]) -> _NameClaim | None:
-        """Return the claim of the first name that has versions from a path in a tree."""
+        """Return the tree's path that is already mirrored under one of these names; or None."""
         for name in names:
             for version in self.swarm.versions_of(self.configured.instance, name)[:1]:
                 source = version.identity.source

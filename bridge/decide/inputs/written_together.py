@@ -34,9 +34,10 @@ class RelatedPaths:
 
 
 def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
-    """Return the paths that were not read since the change that their service is about to get.
+    """Return the other KV paths to read before the plan's services get a new version.
 
-    So a path that many services share is read once in a mass rotation, not once for each.
+    A path is left out if it was read after the new version and any related writes were made. So in
+    a mass rotation, a path that many services share is read once, not once for each service.
     """
     paths: set[Source] = set()
     delay = 0.0
@@ -56,7 +57,10 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
 
 
 def _current_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
-    """Yield the update's versions that are current in KV; a rollback waits for no other path."""
+    """Yield the versions in a service update that are the current version of their KV path.
+
+    Older versions are left out, so that a rollback waits for no other path.
+    """
     for swap in update.swaps:
         version = context.swarm.version_by_id.get(swap.to_id)
         first_seen = context.memory.seen.get(version.secret) if version else None
@@ -70,7 +74,7 @@ def _current_versions(update: RollService, context: Context) -> Iterator[SecretV
 
 
 def _related_writes_done_at(version: SecretVersion, context: Context) -> float:
-    """Return the time by which all that belongs to a version was written."""
+    """Return the time until which a write to another path counts as part of a version's change."""
     _, seen_at = context.memory.seen[version.secret]
     written_at = min(parse_seconds(version.identity.created), seen_at)  # Vault's clock may be ahead
     return max(written_at + SAME_CHANGE_WINDOW, seen_at + context.rollout.settle)
@@ -84,6 +88,9 @@ def _kv_paths_of_service(service_id: str, context: Context) -> set[Source]:
 
 
 def _is_path_responsive(path: Source, context: Context) -> bool:
-    """Return whether a read is worth waiting for: one that hangs holds up no other path (I8)."""
+    """Return whether a path is likely to answer, so that an update may wait for its read.
+
+    A path that hangs must not hold up the rotation of another path (I8).
+    """
     latest = context.vault.result_for(path)
     return not (isinstance(latest, Unreadable) and (latest.hung or latest.everywhere))
