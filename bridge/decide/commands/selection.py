@@ -28,7 +28,7 @@ class SecretSelection:
 
     @property
     def are_all_configured(self) -> bool:
-        """Whether every name is an entry of the configuration, so that no tree must be listed."""
+        """Whether every name is an entry of the configuration, so no tree needs to be listed."""
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
     def unreported_names(self, plan: Plan) -> list[str]:

@@ -187,7 +187,10 @@ def require_no_later_command(
 
 
 def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
-    """Return whether a secret was paused from the shell after the time ``written``."""
+    """Return whether a pause was set from the shell after the time ``written``.
+
+    Only the pause with this ``name`` counts: that of one secret, or "" for the pause of all.
+    """
     pause = swarm.pauses.get(name)
     if pause is None or pause.by.startswith(VAULT_OPERATOR_PREFIX):
         return False

@@ -12,7 +12,8 @@ Say that the alias `db` holds `db_v1`, and that Vault has a new password, `db_v2
 An alias gets a version that is not good yet in three cases:
 
 - Only a deploy can start the tasks that would prove the version, as when all services are jobs.
-- The alias is missing or unsafe to deploy, and no good version can take its place.
+- The alias is missing or unsafe to deploy, and no good version can fill it. That includes a
+  secret's first version.
 - A service has failed on the target of an operator's rollback, and returns to its former version.
 
 Docker never returns a secret's value, so a switch needs the value from Vault or from the leader's
@@ -102,7 +103,7 @@ def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> Se
     """Return the version that services return to if the target of an operator's rollback fails.
 
     That is the version which they had before the rollback, or the oldest if they had several. The
-    result is None if no service has failed on the target, or has a version to return to.
+    result is None unless a service has failed on the target and has a version to return to.
     """
     chosen = target.operator_rollback_target
     if chosen is None:
@@ -187,9 +188,9 @@ def _best_available(
 ) -> SecretVersion | None:
     """Return the version for an urgent switch, preferring a version whose value is available.
 
-    The good version ``proven`` comes first. An unproven version is taken if no version is good, or
-    if the value of the good credential is lost. That is better than a missing alias or an invalid
-    credential.
+    ``proven``, normally the newest good version, comes first. An unproven version is taken if
+    ``proven`` is None, or is a leased credential whose value is lost. That is better than a missing
+    alias or an invalid credential.
     """
     if proven is None:
         choices = list(usable)
@@ -255,7 +256,7 @@ def _is_listed_service_missing(target: SecretTarget, swarm: SwarmView) -> bool:
 def _has_only_jobs_or_zero_replicas(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether every service of a secret is a job or has 0 replicas.
 
-    A rollout then starts no task that could prove a version.
+    A rollout then starts no task that could prove a version. That is also true without services.
     """
     listed = (swarm.service_by_name.get(mapping.service) for mapping in target.secret.services)
     users = (

@@ -98,12 +98,13 @@ def choose_versions(
 
 
 def _with_configured_options(target: SecretTarget, context: Context) -> SecretTarget:
-    """Return the target with its creation adjusted to the configuration.
+    """Return the target with its ``create`` action adjusted to the configuration.
 
     - If the secret's configuration has an error, a hold replaces the creation.
-    - A new credential is flagged if the secret has aliases.
-    - If unchanged files cause no rollout, the action lists the versions that services may keep.
-      These must have the same content settings: whoever changes the settings expects a rollout.
+    - If the secret has aliases, the action that issues a credential is marked ``aliased``.
+    - If services skip updates that change none of their files, the action lists the versions that
+      they may keep. These must have the same content settings: whoever changes the settings
+      expects a rollout.
     """
     secret, create, swarm = target.secret, target.create, context.swarm
     if secret.mistake:
@@ -141,7 +142,7 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
 
 
 def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTarget:
-    """Add to the target's creation the earlier versions that the new value is compared with.
+    """Add to ``target.create`` the earlier versions that the new value is compared with.
 
     The comparison shows whether the new version starts a rotation, or belongs to an earlier one.
     """

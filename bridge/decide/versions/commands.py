@@ -76,7 +76,10 @@ def cancelled_commands(
 
 
 def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
-    """Return whether a secret has a stored or pending rollback that `resume` would undo."""
+    """Return whether a secret has a stored or pending rollback that `resume` would undo.
+
+    A quarantine from `docker service rollback` or from an adoption counts too.
+    """
     versions = tuple(versions)
     if versions and versions[0].rollback:
         return True  # the version that the rollback excludes is not mirrored yet
@@ -130,7 +133,11 @@ def previous_sound_version(
     *,
     vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
-    """Return the newest version before the current one that has not failed, even if withheld."""
+    """Return the version that ``rollback`` would go back to if no version were withheld.
+
+    This is the newest version before the current one that has other content and has not failed.
+    It must still exist in the swarm, and must have worked, unless no version has run at all.
+    """
     _, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
     return next(iter(earlier), None)
 

@@ -201,7 +201,7 @@ def _needs_label(dates: ContentDates, version: SecretVersion) -> bool:
 
 
 def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget:
-    """Add to the target's creation the earlier versions and dates needed to date the new value."""
+    """Add to ``target.create`` the earlier versions and dates needed to date the new value."""
     create = target.create
     if not isinstance(create, CreateSecret):
         return target

@@ -116,7 +116,7 @@ def _withdraw_unused(version: SecretVersion) -> Annotate:
 def deletion_marks(target: SecretTarget) -> Iterator[Annotate]:
     """Yield the label writes that record which versions are deleted or destroyed in Vault.
 
-    Commands read these labels instead of Vault, and so does the leader during an outage of Vault.
+    Commands that do not query Vault go by these labels, and so does the leader while Vault is down.
     """
     if target.hold and target.hold.reason == Reason.LOOKING_AGAIN:
         return  # a second read has yet to confirm Vault's answer

@@ -113,7 +113,8 @@ def _ids_recording_vault_seal(
 ) -> set[str]:
     """Return the ids of the versions whose labels record that their rollout sealed Vault.
 
-    Those labels hold back further updates of Vault's own service, so the versions must stay.
+    Those labels hold back further updates of Vault's own service, so the versions must stay. A
+    destroyed KV version is left out.
     """
     sealing = versions_that_sealed_vault(target.mirrors, swarm)
     # A destroyed KV value must be kept nowhere; that of a revoked credential is harmless.
@@ -163,7 +164,10 @@ def _partial_removals(
 def _file_removals(
     version: SecretVersion, newest: SecretVersion, swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
-    """Yield a removal for each file of a destroyed version that nothing refers to."""
+    """Yield removals for the unneeded files of a destroyed version that has several files.
+
+    No file is removed until the version is declared unused.
+    """
     if not version.file or not version.unused:
         return
     if version.id in swarm.used_ids or version.id in swarm.rollback_target_ids:
@@ -221,8 +225,8 @@ def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
 
     1. Vault's current version is unknown, or not mirrored (I9).
     2. A service changed while the swarm was read, so its references are unknown.
-    3. A service is between two versions: its rollout is open. A blocked one may stay so for ever,
-       and keeps only what it needs (I8).
+    3. A service is between two versions: its rollout is open. A rollout that stays blocked does
+       not count, since it may never end. It protects only the versions that it needs (I8).
     """
     if target.current is None or target.hold or target.create or swarm.is_inconsistent:
         return True
@@ -270,7 +274,10 @@ def _removal(target: SecretTarget, version: SecretVersion, why: str) -> RemoveSe
 
 
 def why_still_needed(versions: Collection[SecretVersion], swarm: SwarmView) -> str:
-    """Describe the services, tasks or aliases that need any of the versions; empty if none does."""
+    """Describe the services, tasks, aliases or previous specs that need any of the versions.
+
+    The result is empty if no such use is known.
+    """
     ids = frozenset(version.id for version in versions)
     referring = {s.name for secret_id in ids for s in swarm.services_by_secret.get(secret_id, ())}
     if referring:

@@ -5,8 +5,9 @@ stores a request, and the bridge carries it out by labelling `old_pw`. The guard
 the engine, allows that only if the entry of `db` lists `old_pw` in ``adopt_names``.
 
 While a request is pending, `db` does not rotate. So ``refused_by_guard`` marks it as refused, and
-notes the present ``adopt_names``. Once the operator deploys others, ``with_adoptions_retried``
-makes it pending again. It thus does not matter whether `adopt` or that deploy comes first.
+notes the present ``adopt_names``. Once the operator deploys a configuration with other names,
+``with_adoptions_retried`` makes the request pending again. It thus does not matter whether `adopt`
+or that deploy comes first.
 """
 
 from __future__ import annotations

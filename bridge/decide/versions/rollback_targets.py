@@ -20,7 +20,7 @@ def rollback_targets(
     """Return the usable versions that are older than ``current``, in order of preference.
 
     They keep the order of ``versions``, which is newest first. Versions that have failed come last,
-    unless the service has baked on them.
+    unless the service that ``facts_of`` names has baked on them.
 
     Args:
         current: The version to leave; None if it is not mirrored yet.

@@ -1,4 +1,4 @@
-"""Find the versions whose failed rollout to Vault's own service has left Vault sealed.
+"""Find the versions whose failed rollout to Vault's own service has sealed Vault.
 
 A version no longer counts once an operator has run `retry`, or the service has a newer version.
 """

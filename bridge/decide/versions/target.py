@@ -285,7 +285,7 @@ def _current_in_vault(
 ) -> tuple[int | None, Identity | None, Hold | None]:
     """Return Vault's current version number, its identity, and a hold if it cannot be used.
 
-    Either the identity or the hold is None.
+    With a hold, the identity is None. Both are None if the source has no current version to mirror.
     """
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):

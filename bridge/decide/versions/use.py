@@ -85,7 +85,7 @@ def has_failures_delaying_success(version: SecretVersion, swarm: SwarmView, now:
 
 
 def tasks_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield the tasks that recently failed on a version, after an earlier failure in their slot."""
+    """Yield the tasks that recently failed on a version, in a slot with repeated failures."""
     for history in swarm.histories_on(version.id):
         yield from history.failures_delaying_success(version.id, now)
 
