@@ -90,9 +90,9 @@ class Context:
         return grouped((source, each) for each in self.hand_made for source in each.sources)
 
     def hand_made_of(self, source: Source) -> tuple[HandMadeSecret, ...]:
-        """Return the hand-made Docker secrets of all secrets of a path."""
+        """Return the hand-made Docker secrets that may hold a former value of a Vault path."""
         by_source = self._hand_made_by_source
-        # Most swarms have none, and a hash has its cost.
+        # Most swarms have no hand-made secrets, so avoid the cost of hashing the source.
         return by_source.get(source, ()) if by_source else ()
 
     def has_hand_made(self, source: Source) -> bool:

@@ -36,7 +36,7 @@ from bridge.model.cycle.world import World
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class PlanWithSteps:
-    """A plan, with the results of the steps that it sums up."""
+    """A plan, together with its inputs and the result of each step of the decision."""
 
     plan: Plan
     context: Context
@@ -54,7 +54,7 @@ def decide(desired: Desired | Resolved, world: World, memory: Memory, now: float
 def decide_with_steps(
     desired: Desired | Resolved, world: World, memory: Memory, now: float
 ) -> PlanWithSteps:
-    """Return the plan of ``decide`` together with what led to it."""
+    """Return the same plan as ``decide``, together with the result of each step."""
     # 0. Expand trees and service labels into a plain list of secrets.
     resolution = ensure_resolved(desired, world)
     world = with_adoptions_retried(world, resolution.desired)

@@ -19,7 +19,7 @@ class Decision:
         notices: Information that needs no action.
         wake: Times at which time alone may change the decision, seconds since the epoch.
         ending: Whether a revocation or expiry is under way that a run should wait for.
-        wake_by_secret: Those of the times in ``wake`` that concern one secret, each after its name.
+        wake_by_secret: ``(secret name, time)`` for each time in ``wake`` that concerns one secret.
     """
 
     chains: tuple[Chain, ...] = ()
@@ -56,7 +56,7 @@ def merge_decisions(decisions: Iterable[Decision]) -> Decision:
 
 
 def independent_chains(*actions: Action | None) -> tuple[Chain, ...]:
-    """Return a chain for each action, since none depends on another; None is left out."""
+    """Put each action into its own chain, so that one failure stops no other action; skip None."""
     return tuple((action,) for action in actions if action is not None)
 
 

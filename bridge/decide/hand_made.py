@@ -4,8 +4,9 @@ Say that ``api`` still has ``tls_cert_v4``, which somebody made before the entry
 The bridge cannot read it, so it may hold any former value of that Vault path. While a spec or a
 task has it, or it has the name of an alias, no value of the path counts as unused.
 
-The rule outlasts the entry while its versions are stored, until ``forget``. Those versions give the
-usual names, and their label ``hand_made`` the ones that only the entry had.
+The rule still applies after the entry is removed from the configuration, for as long as its
+versions are stored and nobody runs ``forget``. The names to look for then come from those versions:
+the secret's name, the names of its files, and any further names in the label ``hand_made``.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class HandMadeSecret:
     Attributes:
         secret: The name of the secret that it belongs to.
         entry: That secret's entry; None if it has left the configuration.
-        sources: The Vault paths of which it may have a value.
+        sources: The Vault paths whose former values the Docker secret may hold.
     """
 
     secret: str
@@ -86,7 +87,11 @@ def _usual_names(version: SecretVersion) -> list[str]:
 def record_hand_made_names(
     versions: Sequence[SecretVersion], hand_made: Sequence[HandMadeSecret]
 ) -> Iterator[Annotate]:
-    """Store on a secret's newest version the names that it would lose with its entry."""
+    """Yield a label write that lists a secret's hand-made Docker secrets on its newest version.
+
+    The label lets the bridge find them after the secret's entry is removed from the configuration.
+    Names that follow from the name of the secret or of its files are left out.
+    """
     if not (versions and hand_made):
         return
     newest = versions[0]

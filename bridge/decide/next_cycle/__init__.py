@@ -1,1 +1,1 @@
-"""The handover to the next cycle: when it starts, and what it remembers."""
+"""Computes when the next cycle starts, and what it remembers from this cycle."""

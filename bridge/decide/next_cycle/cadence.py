@@ -21,8 +21,10 @@ EVENT_CYCLE_INTERVAL = 0.2
 """Seconds between two cycles during a long series of events."""
 
 EVENT_BURST_ALLOWANCE = 4 * EVENT_CYCLE_INTERVAL
-"""Seconds by which cycles may run ahead of that pace. One change of a service causes a handful
-of events, some for the bridge's own writes, and each of them should get a cycle at once."""
+"""Seconds by which a burst of cycles may run ahead of one cycle per ``EVENT_CYCLE_INTERVAL``.
+
+One change of a service causes a handful of events, some for the bridge's own writes, and each of
+them should get a cycle at once."""
 
 SWARM_ELECTION_TIMEOUT = 60.0
 """Seconds for which a running command tolerates a swarm that does not answer. The managers need
@@ -32,27 +34,31 @@ MAX_ERROR_PAUSE = 60.0
 """Longest pause after a failed cycle, in seconds."""
 
 MAX_WRITE_POSTPONEMENT = 30.0
-"""Most seconds between two full reads for the writes that need one, while many services wait."""
+"""Most seconds for which writes that need a full read of the swarm are postponed, to share one."""
 
 MIN_FULL_DECISION_INTERVAL, MAX_FULL_DECISION_INTERVAL = 60.0, 600.0
-"""Least and most seconds until everything is decided anew, as a precaution."""
+"""Least and most seconds between two decisions that, as a precaution, reuse no cached result."""
 
 FULL_DECISION_TIME_SHARE = 1 / 1000
-"""The share of the time that this precaution takes, within those limits."""
+"""The share of the time spent on decisions that reuse no cached result, within the limits above."""
 
 
 def full_decision_interval(took: float) -> float:
-    """Return the seconds until everything is decided anew, given the seconds that it took."""
+    """Return the seconds until all secrets are decided again without cached results.
+
+    ``took`` is the duration of the latest such decision, in seconds.
+    """
     return min(
         max(took / FULL_DECISION_TIME_SHARE, MIN_FULL_DECISION_INTERVAL), MAX_FULL_DECISION_INTERVAL
     )
 
 
 def full_read_pause(took: float, waiting: int) -> float:
-    """Return the seconds after a full read during which writes that need one are collected.
+    """Return for how many seconds to postpone the writes that need a full read of the swarm.
 
-    Each waiting service will need a full read for its former version. They share few of them, so
-    that the cost for each does not grow with the swarm.
+    After its update, each waiting service will need a full read before its former version is marked
+    unused or removed. Postponing lets many services share one read, so that the cost for each
+    service does not grow with the swarm.
 
     Args:
         took: The duration of the latest full read, in seconds.
@@ -72,7 +78,7 @@ class EventRateLimiter:
         """The time at which cycles are no longer ahead of their pace."""
 
     def pause(self, now: float, took: float) -> float:
-        """Return the seconds until an event's cycle, and count it against the limit.
+        """Return the seconds to wait before the cycle that an event triggers, and count that cycle.
 
         Args:
             now: Seconds on a monotonic clock.

@@ -1,7 +1,8 @@
-"""Says how long ``sync`` waits for Vault's remaining answers before it decides.
+"""Says how long ``sync`` waits for Vault's remaining answers before its first decision.
 
-A decision with unread paths cannot finish, so it is repeated. That is only worth its cost if there
-is work. The guess that there is none delays a decision, and replaces none.
+A decision that is made while paths are unread must be repeated later. That cost is only worthwhile
+if there is work to start, so ``sync`` waits if the swarm seems idle. A wrong guess only delays the
+decision, and never skips it.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_READ_YET
 
 LAST_ANSWER_TIMEOUT = 1.0
-"""Seconds for the answer to the last request. A path that hangs holds up the others no longer."""
+"""Seconds to wait for Vault's answer to the last request, so that a hanging path delays little."""
 
 
 def first_read_timeout(desired: Desired, world: World, max_rps: float) -> float:

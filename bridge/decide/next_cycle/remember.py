@@ -48,7 +48,7 @@ MAX_ISSUE_BACKOFF_IN_OUTAGE = 30.0
 """Longest pause between two tries to issue; services may have lost their credential meanwhile."""
 
 BACKOFF_AFTER_ORPHANED_LEASES = 6 * 3600.0
-"""Pause between two tries to issue, once each may leave a valid credential behind."""
+"""Seconds between tries to issue, once two failed tries may each have left a valid credential."""
 
 _OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
 
@@ -177,7 +177,11 @@ def _backoff_after_failed_issue(
     *,
     lease_left: bool,
 ) -> Backoff:
-    """Complete the backoff of a failed issue; lengthen it if tries leave credentials behind."""
+    """Return the backoff after a failure to issue a credential, with the issuer and request added.
+
+    If this try and an earlier one may each have left a valid credential behind, the backoff is six
+    hours, unless the new credential is urgent.
+    """
     leases_left = before.leases_left if before else 0
     backoff = replace(
         backoff,
@@ -188,7 +192,7 @@ def _backoff_after_failed_issue(
     )
     if before and (before.reason, before.request) == (backoff.reason, backoff.request):
         backoff = replace(backoff, since=before.since)
-    # The first one may be an accident, and services that have no other credential cannot wait.
+    # One orphaned lease may be an accident, and services that have no other credential cannot wait.
     if lease_left and leases_left and not action.is_urgent:
         message = f"{backoff.message}; without `rotate`, it is tried only four times a day"
         return replace(
@@ -216,7 +220,7 @@ def _current_version_first_seen(
 
 
 def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
-    """Return the task history of each service that is on a version on trial."""
+    """Return ``Memory.watches``: the task history of each service that has a candidate version."""
     watches: dict[str, TaskWatch] = {}
     for service in context.swarm.services:
         trial = candidate_version_ids(service, context.swarm, context.instance)

@@ -1,1 +1,1 @@
-"""Plans that somebody reviews: the forecast, and the filter that applies a plan file."""
+"""Previews the changes that are due, and limits a run to the changes in a reviewed plan file."""

@@ -106,9 +106,10 @@ def forecast_changes(
 def _simulate_adoptions(
     desired: Desired, world: World, plan: Plan, memory: Memory, now: float
 ) -> tuple[World, Plan]:
-    """Return the world in which a plan's adoptions are done, and the plan for it.
+    """Simulate a plan's adoptions; return the resulting world, and a new plan for that world.
 
-    A secret mirrors nothing until then, so the plan itself does not show what will restart.
+    No version of a secret is mirrored until its adoption is done, so the original plan does not
+    show which services will restart.
     """
     adoptions = []
     for chain in plan.chains:
@@ -125,7 +126,7 @@ def _simulate_adoptions(
 def _simulate_requests(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> tuple[World, Plan]:
-    """Return the world in which operators' requests are completed, and the plan for it.
+    """Simulate the completion of operators' requests; return the resulting world and its plan.
 
     `rotate` and `resync` are completed one cycle after their version is created, and services wait
     until then.
@@ -169,7 +170,7 @@ def _estimated_duration(changes: Iterable[Change], swarm: SwarmView, rollout: Ro
     waves = grouped((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
     duration = 0.0
     for services in waves.values():
-        # Each service takes the place that is free first.
+        # Each service takes the first slot of ``max_in_flight`` that becomes free.
         free_at = [0.0] * min(places, len(services))
         baked_at = 0.0
         for service in services:
@@ -188,7 +189,7 @@ def _update_duration(service: Service) -> float:
         return _TASKLESS_UPDATE_SECONDS
     latest = service.update_completed - service.update_started
     if service.update == UpdateState.COMPLETED and latest >= service.monitor:
-        return latest  # a shorter one has replaced no task
+        return latest  # an update shorter than the monitor period would have replaced no task
     # Swarm's default is one task at a time.
     tasks = service.desired_tasks
     return tasks * _TASK_REPLACEMENT_SECONDS + (tasks - 1) * service.delay + service.monitor
@@ -312,7 +313,8 @@ def _changes(
     """Yield the creations, then the rollouts, then the revocations and removals; each once.
 
     Args:
-        stuck: The rollouts to leave out although the next decision has them.
+        stuck: The pairs of secret and service that wait behind a stuck wave. Their rollouts in
+            ``next_plan`` are left out.
     """
     actions = [action for chain in plan.chains for action in chain]
     yield from _creations(actions)
@@ -372,7 +374,11 @@ def _updates_by_service(actions: Iterable[Action]) -> dict[str, RollService]:
 def _merged_roll(
     begun: RollService | None, later: RollService | None, stuck: Collection[_SecretAndService]
 ) -> RollService | None:
-    """Return a service's update with all its swaps; this cycle may begin only some of them."""
+    """Merge a service's update in this cycle with its forecast update; None if nothing changes.
+
+    This cycle may replace only some of the service's secrets. Forecast replacements that are in
+    ``stuck`` are left out.
+    """
     roll = begun or later
     if roll is None:
         return None
@@ -473,9 +479,10 @@ def _remaining_holds(
     stuck: Mapping[_SecretAndService, Hold],
     rolled: Collection[_SecretAndService],
 ) -> Iterator[Hold]:
-    """Yield the holds that remain once this plan is carried out; each once.
+    """Yield the holds that still need an operator after the plan, one per secret and service.
 
-    A service's current hold counts only if the next plan holds it too: this one may drop the mark.
+    A hold on a service counts only if ``next_plan`` or ``stuck`` holds that service too, because
+    ``plan`` may remove the label that causes the hold.
     """
     still_held = {(h.secret, h.service) for h in next_plan.holds if not h.waits} | stuck.keys()
     reported = set(rolled)
@@ -489,7 +496,7 @@ def _remaining_holds(
 def _services_in_state(
     state: State, conditions: Iterable[Condition], rolled: set[tuple[str, str]]
 ) -> Iterator[tuple[str, ServiceCondition]]:
-    """Yield the services in a state with their secret's name, except those in ``rolled``."""
+    """Yield ``(secret name, service)`` for each service in ``state`` and not in ``rolled``."""
     for condition in conditions:
         for service in condition.services:
             if service.state == state and (condition.name, service.name) not in rolled:
@@ -497,9 +504,9 @@ def _services_in_state(
 
 
 def _notices_for_held_secrets(plan: Plan) -> Iterator[Hold]:
-    """Yield a notice for each held secret that has no held change, such as an unmapped one.
+    """Yield a notice for each ``Held`` secret without a hold in the plan, such as an unmapped one.
 
-    Otherwise it would be listed as up to date.
+    Otherwise the forecast would list that secret as up to date.
     """
     reported = {hold.secret for hold in plan.holds}
     for condition in plan.conditions:

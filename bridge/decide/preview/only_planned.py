@@ -1,4 +1,7 @@
-"""Filter a fresh plan by a plan file that somebody has reviewed.
+"""Limits a fresh plan to the changes in a plan file that somebody has reviewed.
+
+Say that the file creates `db_v2` and updates `api`, and that somebody writes version 3 during the
+rollout. The bridge finishes the rollout of `db_v2`, and holds version 3.
 
 These actions are allowed:
 
@@ -44,7 +47,10 @@ _NOT_IN_PLAN_MESSAGE = "it is not part of the plan that is carried out"
 
 
 def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) -> World:
-    """Return the world without the unreviewed versions that a plan would mirror."""
+    """Return the world with the versions hidden that ``plan`` would create but the plan file lacks.
+
+    Vault's answer for each such source is replaced by the error ``NotInPlan``.
+    """
     hidden: dict[Source, Document | Unreadable] = {}
     for action in (action for chain in plan.chains for action in chain):
         if isinstance(action, CreateSecret | MintGeneration):
@@ -123,7 +129,7 @@ def _is_allowed(
 
 
 def _may_switch(action: SwitchAlias, reviewed: PlanFile) -> bool:
-    """Allow a switch that was reviewed, or that follows from a reviewed version or rollout."""
+    """Return whether the plan file has this alias switch, or creates or rolls out its version."""
     name = action.version.docker_name
     if any(
         (ChangeKind.CREATE, docker_name) in reviewed.by_name

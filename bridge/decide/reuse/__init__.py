@@ -1,26 +1,30 @@
 """Reuses the results of ``decide`` for the secrets that no change has touched.
 
-A group is decided in any of these cases:
+A *group* is a set of secrets and services that are linked, directly or through others. Say that
+`api` uses `db` and `tls`, and that `web` uses `key`. After a write to `db`, only `db`, `tls` and
+`api` are decided again. The cached results for `key` and `web` are reused.
+
+A group is decided again in any of these cases:
 
 - One of its objects has changed, or its Vault path, its lease, or its entries in the state config.
 - One of its deadlines has come.
 - It has an action to carry out, other than a version to mirror or a postponed write.
 - It has a backoff, a request, or a hold from Vault's answer.
-- One of its services is being updated, is on trial or lacks tasks, or one of its generations is
-  being replaced.
+- One of its services is being updated, has a candidate version or lacks tasks, or one of its
+  generations is being replaced.
 
 As a precaution, everything is decided anew with the first full read after a pause. The pause is
 1,000 times as long as that decision took, from one minute to ten: after a decision of 0.3 s, it is
 five minutes. The swarm is still read each minute, and what has changed is decided at once. The loop
-measures the time on its own clock, which in the models stands still during a decision.
+measures the time on its own clock, which in the model tests stands still during a decision.
 
 A few rules look beyond a group:
 
-- ``max_in_flight``: Waiting services are kept in their order. Each decision includes one more of
-  them than there are places. So the last of those still waits, and so do all behind it.
+- ``max_in_flight``: Waiting services are kept in a queue. Each decision includes the first
+  ``max_in_flight + 1`` of them. The last of those must still wait, and so must all behind it.
 - a percentage in ``max_in_flight``; ``max_services``: Each service that is counted is decided in
   every cycle.
-- a global pause, a window, a node, a setting: A change decides everything.
+- a global pause, a window, a node, a setting: After a change, all secrets are decided again.
 - many missing paths or leases; an adoption; an update of the bridge's own service; an object that
   is not understood: Everything is decided for as long as it lasts.
 

@@ -36,7 +36,10 @@ def needs_full_decision(before: Context, after: Context) -> bool:
 
 
 def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
-    """Return a view without the fields that are known not to concern all secrets."""
+    """Return the view with only the fields whose change requires deciding all secrets again.
+
+    Every field is kept unless it is known to concern single secrets or none.
+    """
     return replace(
         swarm,
         # ``LinkIndex`` follows these.

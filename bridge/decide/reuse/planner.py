@@ -1,7 +1,8 @@
-"""Makes the plan of a cycle from a decision about what has changed, and from earlier results.
+"""Makes a cycle's plan by deciding only what has changed, and reusing cached results for the rest.
 
-The plan equals that of ``decide`` for the whole world, but for the order of its reports, and
-that versions are mirrored last, as ``apply`` does anyway. The package's docstring says why.
+The plan equals the plan that ``decide`` would make for the whole world, with two differences. Its
+holds and notices may be in another order. And versions are mirrored last, which ``apply`` does
+anyway. The package's docstring explains the rules.
 """
 
 from __future__ import annotations
@@ -40,16 +41,19 @@ _K = TypeVar("_K")
 _V = TypeVar("_V")
 
 _SAMPLE_FACTOR = 3
-"""By which factor a group is enlarged, to see that few of all secrets are missing."""
+"""If half of a group's secrets are missing in Vault, a sample this many times as large is added.
+
+The larger group shows whether half of all secrets may be missing."""
 
 _QueuePosition = tuple[tuple[int, ...], float, str]
 """A waiting service's rank, its position in the configuration, and its name."""
 
 
 class IncrementalPlanner:
-    """``decide`` and ``next_memory`` for successive cycles, at a cost that follows the changes.
+    """Runs ``decide`` and ``next_memory`` only for the secrets that a change can affect.
 
-    It does no I/O, and losing its state only costs time.
+    It caches the results for all other secrets between cycles. It does no I/O, and losing the cache
+    only costs time.
 
     Attributes:
         decided_count: How many secrets the latest plan was decided for; the others' results were
@@ -76,7 +80,7 @@ class IncrementalPlanner:
         return len(self._queue)
 
     def clear_cache(self) -> None:
-        """Make the next decision one about everything."""
+        """Make the next call of ``decide`` decide all secrets, without cached results."""
         self._inputs = None
 
     def decide(
@@ -91,8 +95,8 @@ class IncrementalPlanner:
         """Return the plan of a cycle.
 
         Args:
-            postpones: Whether the caller leaves out the chains that ``may_be_postponed``. Those of
-                earlier decisions are then repeated as they were.
+            postpones: Whether the caller will skip the chains that ``may_be_postponed``. If so,
+                such chains are copied from the cache instead of being decided again.
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
@@ -130,7 +134,7 @@ class IncrementalPlanner:
         )
 
     def input_ids_of(self, chains: Iterable[Chain]) -> set[str]:
-        """Return the ids of the services and Docker secrets from which chains were decided."""
+        """Return the ids of the services and Docker secrets on which these chains depend."""
         return self._group_of(_keys_of(chains)).ids
 
     # --- what to decide ---------------------------------------------------------------------------
@@ -141,7 +145,7 @@ class IncrementalPlanner:
         if keys:
             listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
             self._positions = {name: index for index, name in enumerate(dict.fromkeys(listed))}
-            keys.update(map(service_key, self._queue))  # their order may be another now
+            keys.update(map(service_key, self._queue))  # the order of the queue may have changed
         return keys | self._links.index_swarm(inputs.swarm)
 
     def _due_keys(self, before: Context, inputs: Context, postpones: bool) -> Iterator[Key]:
@@ -171,7 +175,11 @@ class IncrementalPlanner:
         return secret in self._results and self._results[secret].is_at_rest
 
     def _with_one_running_service(self, group: LinkedObjects) -> LinkedObjects:
-        """Add a service that runs each shared secret, since those of the group may not."""
+        """Return the group plus, for each shared secret, one other service with a running task.
+
+        The group's own services may have no running task, which would change the shared secret's
+        result.
+        """
         own = group.services
         running = set()
         for secret in group.shared_secrets:
@@ -183,7 +191,10 @@ class IncrementalPlanner:
         return group | self._group_of(map(service_key, running)) if running else group
 
     def _with_next_queued_services(self, group: LinkedObjects, inputs: Context) -> LinkedObjects:
-        """Add one more waiting service than there are places, so all later ones go on waiting."""
+        """Return the group plus the first ``max_in_flight + 1`` other services in the queue.
+
+        At least one of these must go on waiting, so the services behind them need no new decision.
+        """
         changed = group.services
         positions = (position for name, position in self._queue.items() if name not in changed)
         first = heapq.nsmallest(inputs.rollout.max_in_flight + 1, positions)
@@ -244,7 +255,11 @@ class IncrementalPlanner:
     def _complete_shared_results(
         self, results: dict[str, SecretResult], group: LinkedObjects
     ) -> list[str]:
-        """Complete the results of the shared secrets; name those that are no longer at rest."""
+        """Replace each shared secret's partial result in ``results`` by a result for all services.
+
+        Return the names of the secrets for which that fails because the result has changed. All
+        their services must then be decided.
+        """
         disturbed = []
         for name in group.shared_secrets:
             if result := complete_shared_result(results[name], self._results[name], group.services):
@@ -288,7 +303,7 @@ class IncrementalPlanner:
 
 
 def _reports_of(results: Iterable[SecretResult]) -> Plan:
-    """Return a plan with the reports and the creations of all secrets, in their order."""
+    """Return a plan with the conditions, holds, notices and new versions of ``results``."""
     creations: list[Chain] = []
     holds: list[Hold] = []
     notices: list[Hold] = []
@@ -310,7 +325,10 @@ def _reports_of(results: Iterable[SecretResult]) -> Plan:
 def _with_cached_results(
     plan: Plan, reused: Iterable[SecretResult], services: Iterable[ServiceDeadlines]
 ) -> Plan:
-    """Return a plan with the postponed chains, the deadlines and the states of further secrets."""
+    """Return the plan with the postponed chains, wakeups and progress of cached results added.
+
+    The ids of their unconfirmed generations are added too.
+    """
     chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
     moving = plan.moving
     wake_at = min([plan.wake_at or inf, *(times.wake_at for times in services)])
@@ -364,7 +382,7 @@ def _service_ids(chains: Iterable[Chain]) -> Iterator[str]:
 
 
 def _merge_group_memory(part: Memory, before: Memory, group: LinkedObjects) -> Memory:
-    """Return a group's new memory, completed with what is remembered of all other objects."""
+    """Return the group's new memory ``part``, with the entries of other objects from ``before``."""
     ids = group.ids
 
     def pairs_of_group(keys: Iterable[tuple[str, _K]]) -> list[tuple[str, _K]]:

@@ -1,9 +1,10 @@
-"""Splits a decision by secret and service, and says for how long each part stays true.
+"""Splits a decision by secret and service, and says for how long each part may be reused.
 
-A secret of the bridge that all services take, such as a CA bundle, would make the whole swarm one
-group. So a secret with three or more services links none of them while it is *at rest*: it is not
-leased, its newest version is good, it is ``Synced``, and nothing is due or held for it. A service's
-group then has that secret's versions, but not its other services.
+Services that share a secret form a group, which is decided together. Say that 1,000 services use
+`ca_bundle`: a change of any one would have all of them decided again. So a secret with three or
+more services links none of them while it is *at rest*: it is not leased, its newest version is
+good, it is ``Synced``, and nothing is due or held for it. A service's group then includes the
+versions of that *shared* secret, but not its other services.
 
 The decision about such a group gives a partial result for the shared secret. One further service
 with a running task is included, since the group's own may have none. The partial result must equal
@@ -53,11 +54,11 @@ class SecretResult:
     """The part of a plan that concerns one secret.
 
     Attributes:
-        creations: Its chain that mirrors a version. That stays the same until it is carried out.
+        creations: The chain that mirrors a new version. It stays valid until it is carried out.
         postponed: Its chains that may wait for a later full read.
-        unconfirmed: As in ``Plan``.
+        unconfirmed: Ids of the generations whose credential is not known to be valid.
         is_rolling: Whether any of its services is reported as rolling.
-        wake_at: As in ``Plan``; infinity if there is no such time.
+        wake_at: When the result may change without any event; infinity if never.
         valid_until: The time from which it must be decided again, even without a change.
         is_at_rest: Whether all its services have its newest version, which is good, and nothing is
             due for it.
@@ -77,14 +78,18 @@ class SecretResult:
 
 @dataclass(frozen=True, slots=True)
 class ServiceDeadlines:
-    """``wake_at`` and ``valid_until`` of a service, whichever secrets it has."""
+    """When a service next needs a cycle (``wake_at``), and until when its result may be reused."""
 
     wake_at: float
     valid_until: float
 
 
 def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
-    """Return whether a rule has looked at unlinked objects, or would have if it had seen them."""
+    """Return whether a decision needs all secrets and services, not only one linked group.
+
+    The results of such a decision are not cached, and a decision about a group must be repeated for
+    the whole swarm.
+    """
     swarm = decided.context.swarm
     if swarm.unread or not swarm.has_state:
         return True
@@ -117,7 +122,7 @@ def results_by_secret(decided: PlanWithSteps) -> dict[str, SecretResult]:
 
 
 def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
-    """Return the times of the services that have any, by name."""
+    """Return the deadlines of each service whose cached result expires, by service name."""
     context, times = decided.context, {}
     for rollout in set(_rollouts(decided)):
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
@@ -133,10 +138,12 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
 def complete_shared_result(
     partial: SecretResult, earlier: SecretResult, services: Collection[str]
 ) -> SecretResult | None:
-    """Return a shared secret's whole result, from a decision that saw only some of its services.
+    """Return a shared secret's result for all its services, from a decision about some of them.
 
-    The others were at rest, and are unchanged. If these alone give the same result as all did
-    before, so do all together. Otherwise the answer is None, and all must be decided.
+    ``partial`` was decided for ``services`` alone, and ``earlier`` for all services while the
+    secret was at rest. The other services have not changed since. So if the two results agree,
+    ``earlier`` still holds, and only gets the new task counts and phases. If they differ, the
+    answer is None, and all services must be decided.
     """
     if partial.condition is None or earlier.condition is None:
         return None
@@ -157,7 +164,7 @@ def complete_shared_result(
 
 
 def _without_progress(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
-    """Drop the fields that the rollout of another secret changes."""
+    """Return the conditions without task counts and phase, which other secrets' rollouts change."""
     return [replace(service, tasks=None, phase=None) for service in services]
 
 
@@ -206,7 +213,7 @@ def _rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
 
 
 def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
-    """Yield each wakeup time after the name of a secret that it concerns."""
+    """Yield ``(secret name, time)`` for each time at which a secret must be decided again."""
     context = decided.context
     wakeups = list(decided.decision.wake_by_secret)
     wakeups += ((hold.secret, hold.until) for hold in decided.decision.holds if hold.until)
@@ -223,14 +230,20 @@ def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
 
 
 def _young_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
-    """Yield the times at which a task stops being recent, for which the rules set no wakeup."""
+    """Yield the times at which the service's tasks stop counting as recently started or failed.
+
+    The rules set no wakeup for these times, but their result may change then.
+    """
     for task in rollout.observed.tasks:
         for start in (task.created, task.seen):
             yield from (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
 
 
 def _secrets_not_reusable(decided: PlanWithSteps) -> Iterator[str]:
-    """Yield the names of the secrets whose result may change with time alone, or with others."""
+    """Yield the names of the secrets that must be decided in every cycle.
+
+    Their result may change as time passes, or when an unrelated secret changes.
+    """
     context = decided.context
     yield from _secrets_with_pending_work(decided.plan)
     if context.swarm.is_inconsistent:

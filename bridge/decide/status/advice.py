@@ -1,4 +1,7 @@
-"""Derive a secret's next steps from a cause. Each output words them for its own reader."""
+"""Chooses the next steps that an operator should take for a secret, given the cause of its state.
+
+The steps are data. Each output, such as `status` or the status page, words them for its own reader.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason
 
 _MAX_SERVICES_WITH_STEPS = 5
-"""Services whose own steps are given at once."""
+"""Most services whose individual steps are listed in the advice for one cause."""
 
 _STEPS_FOR_UNCHECKED = {
     UncheckedCause.NO_PASSWORD: Step(
@@ -34,11 +37,13 @@ def advice_steps_for(
     gates: Iterable[Reason] = (),
     service: str = "",
 ) -> Steps:
-    """Return the steps that help against a cause, then those that pass the secret's gates.
+    """Return an operator's steps to fix a cause, followed by the steps to lift the secret's holds.
+
+    The result is empty if no step helps against the cause.
 
     Args:
-        cause: By default the innermost one.
-        gates: Holds that the next version will meet. A pause always counts.
+        cause: The reason to advise on; by default the condition's root cause.
+        gates: The reasons of the holds that the next version will meet. A pause is always added.
         service: The service to advise on; by default all that the cause applies to.
     """
     cause = cause or condition.root_reason
@@ -46,7 +51,7 @@ def advice_steps_for(
     if not steps:
         return ()
     if cause == Reason.SERVICE_UNHEALTHY:
-        gates = (*condition.held_by, *gates)  # the service first, and its held version second
+        gates = (*condition.held_by, *gates)  # advise on the service, then on its held update
     if condition.pause is not None:
         gates = (Reason.PAUSED, *gates)
     later = (gate for gate in dict.fromkeys(gates) if gate != cause)
@@ -54,7 +59,11 @@ def advice_steps_for(
 
 
 def join_steps(parts: Iterable[Steps]) -> Steps:
-    """Join the steps for separate problems, each distinct part once."""
+    """Concatenate the steps for several problems, leaving out repeated lists of steps.
+
+    The first step of each list is marked as a further step, so that it does not read as an
+    alternative.
+    """
     steps: list[Step] = []
     for first, *rest in filter(None, dict.fromkeys(parts)):
         steps += [replace(first, then=True), *rest]
@@ -62,14 +71,14 @@ def join_steps(parts: Iterable[Steps]) -> Steps:
 
 
 def steps_for_unchecked(condition: Condition) -> Steps:
-    """Return the step that lets ``precheck`` watch the credential in use, if there is one."""
+    """Return the step that makes ``precheck`` check the credential in use; empty if none helps."""
     step = _STEPS_FOR_UNCHECKED.get(condition.unchecked) if condition.unchecked else None
     return (step,) if step else ()
 
 
 def _helpful_steps(condition: Condition, cause: Reason, service: str) -> Steps:
     if cause == Reason.PAUSED:
-        # ``futile`` is about the other use of `resume`, which undoes a rollback.
+        # Skip ``futile_commands``: it lists `resume` only as a way to undo a rollback.
         return (RESUME_ALL,) if condition.pause == "" else USUAL_STEPS[cause]
     own = [
         case.steps
@@ -101,7 +110,10 @@ def _revocation_steps(credential: UnrevokedCredential) -> Steps:
 
 
 def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step]:
-    """Yield the steps that help. An alternative to a dropped step takes over its place."""
+    """Yield the steps that can help this secret, and drop the others.
+
+    If a dropped step was the first of several alternatives, the next step is marked as the first.
+    """
     follows = False
     for step in steps:
         if step.applies_to(condition.kind) and not _is_useless(step, condition, cause):

@@ -1,6 +1,7 @@
-"""The facts from which a secret's next steps follow, besides its cause.
+"""Collects the facts that decide which advice a secret gets, such as its pause and its holds.
 
-Every report takes its next step from these fields of a condition, and never from a message.
+The facts become fields of ``Condition``. Reports choose their advice from those fields and the
+cause, and never by parsing a message.
 """
 
 from __future__ import annotations
@@ -42,7 +43,11 @@ _Member = TypeVar("_Member", bound=Hashable)
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AdviceFacts:
-    """The fields of ``Condition`` that say which of the usual steps help."""
+    """The facts about a secret that decide which of the standard advice applies to it.
+
+    They are copied into the secret's ``Condition``, which describes each field. There,
+    ``existing_settings`` is called ``configured``.
+    """
 
     pause: str | None = None
     held_by: tuple[Reason, ...] = ()
@@ -54,7 +59,11 @@ NO_ADVICE = AdviceFacts()
 
 
 def advice_facts(subject: StatusRow, swarm: SwarmView) -> AdviceFacts:
-    """Return a secret's pause, and the commands and keys that would not help it."""
+    """Return the facts that select the advice for a secret.
+
+    These are its pause, the holds on its failing services, the commands that would not help, and
+    the settings that it has already.
+    """
     target = subject.target
     if target is None:
         return NO_ADVICE
@@ -77,7 +86,10 @@ def advice_facts(subject: StatusRow, swarm: SwarmView) -> AdviceFacts:
 def rule_specific_steps(
     subject: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
-    """Return the steps that rules have found for a secret, in place of the usual ones."""
+    """Return the advice that comes with a secret's holds, notices and services.
+
+    Such advice replaces the standard steps for the same reason.
+    """
     cases = []
     if subject.alarm and subject.alarm.cause == Reason.UNMAPPED:
         cases.append(OwnSteps(Reason.UNMAPPED, "", subject.alarm.steps))
@@ -98,26 +110,31 @@ def rule_specific_steps(
 
 
 def _steps_to_lift_holds(subject: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
-    """Yield the steps for each hold of an unhealthy service, after its reason and the service."""
+    """Yield ``((reason, service), steps)`` for each hold on the update of an unhealthy service."""
     for user, hold in subject.holds_on_failing_services():
         if top_ranked(user.findings).reason != Reason.SERVICE_UNHEALTHY:
-            continue  # after a verdict it is rolled back, and can wait
+            continue  # after a verdict the service is rolled back, so its update can wait
         when = None if user.is_broken_until_updated else "the service needs the held version"
         steps = tuple(replace(step, when=when) for step in steps_to_lift_hold(hold))
         yield (hold.reason, hold.service), steps
 
 
 def why_correction_is_unusable(secret: str, holds: Iterable[Hold]) -> Reason | None:
-    """Return why the next version of a failing secret cannot be mirrored, if its content is why.
+    """Return the reason why the content of a secret's new version is refused; None if it is not.
 
-    Whoever misspells a field in the correction would else get the same advice again.
+    An operator may write a corrected value after a failure, and misspell a field. Without this
+    reason, the status would only repeat the advice to write a corrected value.
     """
     reasons = (hold.reason for hold in holds if hold.secret == secret and not hold.service)
     return next((reason for reason in reasons if reason.family == ReasonFamily.CONTENT), None)
 
 
 def with_unusable_correction_cause(condition: Condition, holds: Iterable[Hold]) -> Condition:
-    """Return a condition with that cause, for a command that has found further holds."""
+    """Set the cause of a ``Degraded`` condition if ``holds`` show that a new value was refused.
+
+    A condition that has a cause already is returned unchanged. Commands use this for holds that
+    they have found in addition to the plan's.
+    """
     if condition.state != State.DEGRADED or condition.cause:
         return condition
     return replace(condition, cause=why_correction_is_unusable(condition.name, holds))
@@ -142,7 +159,7 @@ def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[U
 
 @cache
 def _interned_set(*members: _Member) -> frozenset[_Member]:
-    """Return one object for equal sets: there are few of them, and each secret keeps one."""
+    """Return a cached frozenset, to save memory: thousands of secrets share a few distinct sets."""
     return frozenset(members)
 
 
@@ -192,7 +209,7 @@ def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
 
 
 def settings_already_made(secret: DesiredSecret) -> Iterator[Setting]:
-    """Yield the settings that a step may advise, and that the secret has already."""
+    """Yield the settings that the secret already has, so that no advice suggests them."""
     if secret.aliases:
         yield ALIAS
     if secret.lease.rotate_every is not None:

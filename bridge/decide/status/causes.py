@@ -1,6 +1,7 @@
-"""Traces the finding that a status shows to its innermost cause, from which the next step follows.
+"""Finds the root cause behind a secret's status, which decides the advice that an operator gets.
 
-A reason may only follow from another one: a credential expires because its issuer has run out.
+Say that a credential is about to expire because a pause holds its replacement. The status shows the
+reason ``LeaseEnding``, but the cause is ``Paused``, so the advice is to run `resume`.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from bridge.model.vault.view import NOT_QUERIED
 
 
 def root_cause_of(subject: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
-    """Return the reason behind the finding that is shown; None if that is the innermost."""
+    """Return the root cause of a secret's status; None if the shown reason is itself the root."""
     shown = findings.shown
     if shown.reason == Reason.UP_TO_DATE:
         return None
@@ -33,7 +34,7 @@ def root_cause_of(subject: StatusRow, findings: SecretFindings, context: Context
 def _candidate_causes(
     subject: StatusRow, findings: SecretFindings, context: Context
 ) -> Iterator[Reason | None]:
-    """Yield the answer of each rule, the most pressing first."""
+    """Yield the possible causes, the most urgent first; a check that finds none may yield None."""
     shown = findings.shown
     if subject.target and shown.state in (State.HELD, State.DEGRADED):
         yield _why_no_working_value(subject, findings, context)
@@ -48,7 +49,7 @@ def _candidate_causes(
 
 
 def with_causes_in_message(message: str, subject: StatusRow, shown: StatusFinding) -> str:
-    """Return a message together with the deploys or losses that have caused the finding."""
+    """Add the causes to a status message: stale deploys, dead credentials, an unmanaged alias."""
     parts = [notice.message for notice in _stale_deploys_being_repaired(subject, shown)]
     if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
         parts += _dead_credential_messages(subject)
@@ -59,7 +60,7 @@ def with_causes_in_message(message: str, subject: StatusRow, shown: StatusFindin
 
 
 def _dead_credential_messages(subject: StatusRow) -> Iterator[str]:
-    """Yield a sentence for each dead credential that a service has yet to get over."""
+    """Yield a message for each invalid credential that a service has, or is recovering from."""
     dead = {v.id: v for user in subject.services if (v := user.dead_credential)}
     for version in dead.values():
         fate = "was revoked, or has expired"
@@ -71,14 +72,17 @@ def _dead_credential_messages(subject: StatusRow) -> Iterator[str]:
 
 
 def _unmanaged_alias(subject: StatusRow, shown: StatusFinding) -> Hold | None:
-    """Return the notice on an alias through which deploys bring a value that the bridge lacks."""
+    """Return the secret's ``AliasUnmanaged`` notice, if a deploy may have caused the finding.
+
+    Deploys that name an unmanaged alias give services a value that the bridge does not have.
+    """
     if shown.reason.family != ReasonFamily.DEPLOY:
         return None
     return next(reversed(subject.notices_for(Reason.ALIAS_UNMANAGED)), None)
 
 
 def _stale_deploys_being_repaired(subject: StatusRow, shown: StatusFinding) -> list[Hold]:
-    """Return the notices on stale deploys, if the present rollout only repairs one."""
+    """Return the secret's ``StaleDeploy`` notices, if its rollout is repairing a stale deploy."""
     if shown.state != State.ROLLING:
         return []
     if any(hold.reason == Reason.RELEASE_ROLLED_BACK for hold in subject.holds):
@@ -93,7 +97,7 @@ def _why_no_working_value(
     shown = findings.shown
     obstacle = _obstacle_to_new_value(subject, context)
     inner = (obstacle.cause or obstacle.reason) if obstacle else None
-    # Services need another credential, so whatever keeps it from them comes first.
+    # Services need a new credential, so the cause is whatever blocks that credential.
     if has_lost_credential(subject.deadlines) or shown.reason == Reason.LEASE_ENDING:
         if inner not in (None, Reason.WINDOW_CLOSED):
             return inner
@@ -102,7 +106,8 @@ def _why_no_working_value(
             return alarm.cause
     if shown.reason == Reason.SERVICE_UNHEALTHY:
         return _why_tasks_fail(subject)
-    # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
+    # Advice to supply a new value is useless while a hold blocks new values, so report that hold.
+    # A withdrawal is not the cause: the version had failed before it was withdrawn.
     if inner is None or inner.alert == Alert.NO or inner.family == ReasonFamily.WITHDRAWN:
         return None
     return inner if _calls_for_new_value(shown.reason) else None
@@ -124,7 +129,11 @@ def _first_expiry_alarm(subject: StatusRow) -> Hold | None:
 
 
 def _failed_revocation(subject: StatusRow, shown: StatusFinding) -> Reason | None:
-    """Return why a revocation fails, which an intended hold such as a pause must not hide."""
+    """Return the cause to report for a failed revocation; None if there is none to report.
+
+    The cause is reported if the status shows that failure, or a reason that needs no operator. An
+    intended hold, such as a pause, therefore cannot hide the failure.
+    """
     if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NEEDS_NOBODY:
         return None
     for hold in subject.lasting_holds():
@@ -156,7 +165,7 @@ def expiry_to_show(subject: StatusRow, context: Context) -> float | None:
 
 
 def _obstacle_to_new_value(subject: StatusRow, context: Context) -> Hold | None:
-    """Return the lasting hold that keeps the next version from being mirrored or issued."""
+    """Return the hold on mirroring or issuing the next version, if it needs an operator."""
     target = subject.target
     if target is None or target.hold is None or target.hold.waits:
         return None

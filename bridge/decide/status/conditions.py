@@ -1,4 +1,4 @@
-"""Builds a secret's condition, once, from its leading finding and the facts beside it."""
+"""Builds a secret's ``Condition`` from its top-ranked finding and the facts that reports need."""
 
 from __future__ import annotations
 
@@ -123,7 +123,10 @@ def _hand_made_uses(
 def _needs_no_advice(
     subject: StatusRow, reason: Reason, services: Iterable[ServiceCondition]
 ) -> bool:
-    """Return whether a secret needs no advice. Most do not, and its facts would cost each time."""
+    """Return whether a secret and its services are up to date, with no lease and nothing overdue.
+
+    This is true of most secrets, and saves computing their ``advice_facts`` in every cycle.
+    """
     reasons = {reason, *(service.reason for service in services)}
     return reasons == {Reason.UP_TO_DATE} and not (subject.is_overdue or subject.leases)
 
@@ -131,7 +134,7 @@ def _needs_no_advice(
 def last_change_at(
     services: Iterable[ServiceCondition], versions: Iterable[SecretVersion]
 ) -> float | None:
-    """Return when the bridge last recorded a version, a rollout's start or end, or a mark."""
+    """Return when a version was last mirrored or marked, or a rollout last began or ended."""
     changes = [service.changed for service in services if service.changed is not None]
     changes += [VersionHistory(version).changed_at for version in versions]
     return max(changes, default=None)
@@ -140,7 +143,11 @@ def last_change_at(
 def _version_numbers(
     versions: Sequence[SecretVersion], target: SecretTarget | None
 ) -> tuple[int, ...]:
-    """Return the numbers of the versions, the oldest first. Only a target has them in order."""
+    """Return the version numbers, the oldest first.
+
+    With a ``target``, ``versions`` is ordered newest first. Without one it is unordered, so the
+    numbers are sorted.
+    """
     numbers = [version.identity.version for version in reversed(versions)]
     return tuple(dict.fromkeys(numbers) if target else sorted(numbers))
 
@@ -158,7 +165,9 @@ def _unused_versions(
 ) -> list[SecretVersion]:
     """Return the versions whose value may be revoked, the oldest first.
 
-    A mark counts only if this cycle's observation confirms it: withdrawing it takes a cycle.
+    A version needs the label ``unused``, and this cycle's read of the swarm must confirm that
+    nothing needs its value. The label alone is not enough, because removing an outdated label takes
+    a cycle.
     """
     reasons = (top_ranked(user.findings).reason for user in findings.services)
     if findings.has_failure or Reason.SERVICE_UNHEALTHY in reasons:

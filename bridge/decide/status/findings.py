@@ -25,7 +25,7 @@ _RANKS_OF_NON_BLOCKING_HOLDS = {
     Reason.KIND_UNKNOWN: (Rank.KIND_UNKNOWN, Rank.SERVICE_OF_UNKNOWN_KIND),
     Reason.HAND_MADE_IN_USE: (Rank.KEEPS_HAND_MADE, Rank.SERVICE_PASSED_BY),
 }
-"""The holds on a service that hold up no update, with their ranks for it and for its secret."""
+"""For each hold that blocks no update: its rank in the service's status, and in the secret's."""
 
 
 @dataclass(kw_only=True, slots=True)
@@ -33,9 +33,9 @@ class SecretFindings:
     """The findings on one secret.
 
     Attributes:
-        shown: The leading one, which may be a service's.
-        secret_findings: Those on the whole secret.
-        services: The services, each with all findings on it.
+        shown: The top-ranked finding, which the status shows. It may be about one service.
+        secret_findings: The findings about the secret as a whole.
+        services: The secret's services, each with all its findings.
         has_failure: Whether a version or a service has failed, even if that is not shown.
         refusal: The hold for a server's refusal of the leader's next action, if any.
     """
@@ -48,7 +48,7 @@ class SecretFindings:
 
 
 def findings_of(subject: StatusRow, context: Context) -> SecretFindings:
-    """Return the findings on a secret, with the one that its status shows."""
+    """Return all findings about a secret and its services, and choose which the status shows."""
     # Start with the delivery of the version: from Vault to the swarm, and on to each service.
     of_secret = list(_version_findings(subject, context))
     of_services = list(_service_findings(subject))
@@ -101,7 +101,7 @@ def findings_of(subject: StatusRow, context: Context) -> SecretFindings:
 def _with_extra_findings(
     user: ServiceOfSecret, refusal: RefusedWrite | None, later: Sequence[StatusFinding]
 ) -> ServiceOfSecret:
-    """Return a service with the findings that do not come from the rollout step."""
+    """Return the service with ``later`` added to its findings, and any refusal of its update."""
     added = list(later)
     if refusal and user.name in refusal.services:
         update = top_ranked(user.findings)
@@ -117,9 +117,9 @@ def _with_extra_findings(
 
 
 def _service_findings(subject: StatusRow) -> Iterator[StatusFinding]:
-    """Yield each service's leading finding, with the rank that it has for the whole secret."""
+    """Yield the top finding of each service that is not ``Synced``, ranked for the secret."""
     if subject.target is None:
-        return  # its services only repeat why the name gives no secret
+        return  # the services' findings would only repeat why no such secret is configured
     hold = subject.target.hold
     for user in subject.services:
         finding = top_ranked(user.findings)
@@ -206,7 +206,10 @@ def _failure_on_removed_service(target: SecretTarget, swarm: SwarmView) -> Statu
 
 
 def _unconfigured_secret_hold(name: str, context: Context) -> Hold:
-    """Return the fate of the versions of a secret that has left the configuration."""
+    """Return the hold for a secret that is no longer configured.
+
+    Its message says whether the secret's versions are kept, or are being removed after `forget`.
+    """
     versions = context.unconfigured_versions[name]
     if context.swarm.pending_request(RequestCommand.FORGET, name):
         message = "its versions are removed"

@@ -1,6 +1,8 @@
-"""Reports each service that keeps a hand-made Docker secret, which no rollout replaces.
+"""Reports each service that uses a hand-made Docker secret which no rollout will replace.
 
-That is a warning at first, and a hold once a rotation has passed the service by.
+Say that `api` uses `db_old`, which somebody created with `docker secret create`. The status warns
+of that at first. Once the secret is rotated and `api` still has `db_old`, the warning becomes a
+hold.
 """
 
 from __future__ import annotations
@@ -30,7 +32,11 @@ from bridge.model.text.times import parse_seconds
 def report_hand_made(
     hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
 ) -> Decision:
-    """Return a hold or a notice for each secret and service."""
+    """Report each service that uses a hand-made Docker secret which no rollout will replace.
+
+    The report is a hold if the secret was rotated after that Docker secret was created, and
+    otherwise a notice. There is one report for each pair of secret and service.
+    """
     holds: list[Hold] = []
     notices: list[Hold] = []
     for (name, service_id), kept in grouped(
@@ -56,7 +62,7 @@ def report_hand_made(
 def hand_made_uses(
     hand_made: Iterable[HandMadeSecret], swarm: SwarmView
 ) -> tuple[HandMadeUse, ...]:
-    """Return hand-made Docker secrets as a condition has them."""
+    """Return each hand-made Docker secret with the services that use it, for the status."""
     uses = []
     for each in hand_made:
         docker_secret = each.docker_secret
@@ -76,7 +82,10 @@ def hand_made_uses(
 def _still_used_hand_made(
     hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
 ) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
-    """Yield each Docker secret that a service keeps, keyed by the secret and the service's id."""
+    """Yield ``((secret name, service id), hand-made secret)`` for each use that no rollout handles.
+
+    Docker secrets that are being adopted are left out.
+    """
     for each in hand_made:
         if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
             continue
@@ -111,7 +120,7 @@ def _is_handled_by_rollout(
 
 
 def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVersion]) -> bool:
-    """Return whether the value in force replaced another one after a Docker secret was made."""
+    """Return whether the secret was rotated after the hand-made Docker secret was created."""
     usable = [version for version in versions if not version.is_quarantined_for_all]
     if not usable:
         return False

@@ -12,7 +12,9 @@ from bridge.model.stored.secret_version import SecretVersion
 def is_broken_until_updated(rollout: ServiceRollout, secret: str) -> bool:
     """Return whether a service is known not to work until it gets another version of a secret.
 
-    Without such knowledge, a release with a bug is the likelier cause of its crashes.
+    That is so if its spec is damaged or names a removed Docker secret, or if its credential is
+    invalid or presumed expired. Otherwise a bug in the service's release is the likelier cause of
+    its crashes.
     """
     binding = rollout.bindings[secret]
     if binding.damage:
@@ -27,7 +29,10 @@ def is_broken_until_updated(rollout: ServiceRollout, secret: str) -> bool:
 
 
 def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | None:
-    """Return the credential that no longer works, and that a service has yet to get over."""
+    """Return the invalid credential that a service has, or is recovering from; None if none.
+
+    A service is recovering if its rollout replaces an invalid credential, and it still lacks tasks.
+    """
     binding = rollout.bindings[secret]
     if binding.current is None or binding.current.leased is None:
         return None
@@ -50,7 +55,8 @@ def _dead_ids(binding: Binding, rollout: ServiceRollout) -> set[str]:
     dead_ids = set(binding.target.ended)
     if not rollout.context.vault.inferred:
         return dead_ids
-    # A command without Vault learns of a revocation from the successor, whose label counts it.
+    # A command cannot ask Vault. It infers a lost lease from the next generation, whose label then
+    # has a new entry in ``vanished``.
     for newer, older in pairwise(binding.target.mirrors):
         if newer.leased and older.leased and newer.identity.version == older.identity.version + 1:
             is_replacement = not set(newer.leased.vanished) <= set(older.leased.vanished)

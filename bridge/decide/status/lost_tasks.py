@@ -15,7 +15,7 @@ from bridge.model.swarm.service import Task
 from bridge.model.swarm.view import SwarmView, grouped
 
 _MAX_TASKS_IN_MESSAGE = 10
-"""Tasks of one node that a message names."""
+"""Most tasks that a message lists for one node."""
 
 _SHORT_ID_LENGTH = 12
 """The length of a task's id in ``docker service ps``."""
@@ -46,7 +46,11 @@ def outdated_tasks_on_down_nodes(
 def with_lost_task_warning(
     shown: StatusFinding, tasks: Sequence[Task], swarm: SwarmView
 ) -> tuple[Reason, str]:
-    """Return a finding's reason and message with this warning, which no other one may displace."""
+    """Return a finding's reason and message, with a warning about old tasks on nodes that are down.
+
+    Only a ``Synced`` finding gets the warning. It is appended to the message, so that no other
+    warning hides it. The reason ``UpToDate`` becomes ``NodeLost``.
+    """
     if not tasks or shown.state != State.SYNCED:
         return shown.reason, shown.message
     by_node = grouped((swarm.node_names.get(task.node, task.node), task) for task in tasks)

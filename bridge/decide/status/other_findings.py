@@ -1,4 +1,4 @@
-"""Gives the holds and notices of the steps beside the rollout their ranks."""
+"""Turns holds and notices into ranked findings, for all steps of a cycle except the rollout."""
 
 from __future__ import annotations
 
@@ -34,10 +34,11 @@ def non_rollout_findings(
     """Yield the findings on leases and aliases, and the warnings.
 
     Args:
-        decision: The sum of all steps, of which ``leases`` and ``aliases`` are two.
+        decision: The merged results of all steps of the cycle, including ``leases`` and
+            ``aliases``.
     """
     for hold in leases.holds:
-        # those have an alarm if a service is in danger
+        # Skip unconfigured secrets: they get an expiry alarm if a service is in danger.
         if hold.secret not in context.unconfigured_versions:
             yield hold.as_finding(Rank.LEASE_HELD, State.HELD)
     for hold in aliases.holds:

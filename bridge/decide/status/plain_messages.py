@@ -1,4 +1,4 @@
-"""Puts a plan's conditions and holds into plain words, once for every output that shows them."""
+"""Replaces Docker's error phrases in a plan's messages with plain words, once for all outputs."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _Reported = TypeVar("_Reported", Condition, ServiceCondition, Hold, StatusFindin
 
 
 def with_plain_message(reported: _Reported) -> _Reported:
-    """Return a condition or hold whose own message has the engine's phrases translated."""
+    """Return a condition, hold or finding with Docker's phrases replaced by plain words."""
     if not reported.message:
         return reported
     return replace(reported, message=translate_engine_phrases(reported.message))

@@ -1,10 +1,10 @@
-"""Shares the writes that Vault or the engine refuses with processes that have not tried them.
+"""Lets commands such as `status` report the writes that Vault or Docker refuses to the leader.
 
 When a server refuses an action, the leader keeps a backoff in its memory and tries again later.
 Commands run in their own processes, so `status` would show that change as in progress for ever.
 The leader therefore stores one ``RefusedWrite`` for each such secret in the state config.
 
-``refusals`` chooses what the leader stores. The other public functions read it back.
+``refusals_to_store`` chooses what the leader stores. The other public functions read it back.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def refusals_to_store(
         names: Names of the configured secrets.
         chains: This cycle's actions. A stored refusal stays while its action is about to be
             retried.
-        holds: This cycle's holds, of which the revocations that are held up are stored too.
+        holds: This cycle's holds. A ``RevocationFailed`` hold with a cause is stored too.
     """
     chains = tuple(chains)
 
@@ -91,7 +91,7 @@ def _unreported_backoffs(
 def _refusals_from_backoffs(
     backoffs: Mapping[str, Backoff], names: frozenset[str]
 ) -> dict[str, RefusedWrite]:
-    """Return one undated refusal for each of the named secrets that has a lasting error."""
+    """Return an undated refusal for each secret in ``names`` whose action has a lasting error."""
     by_name: dict[str, RefusedWrite] = {}
     for key, backoff in backoffs.items():
         if backoff.passes and backoff.tries < TRANSIENT_FAILURES_TO_STORE:
@@ -114,7 +114,10 @@ def _refusals_from_backoffs(
 
 
 def stored_revocation_holds(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[Hold]:
-    """Yield a hold for each revocation that fails at the leader, unless ``holds`` has one."""
+    """Yield a hold for each failed revocation that the leader has stored in the state config.
+
+    A secret that already has such a hold in ``holds`` is skipped.
+    """
     reported = {hold.secret for hold in holds if hold.reason == Reason.REVOCATION_FAILED}
     for name, stored in swarm.refusals.items():
         if stored.reason == Reason.REVOCATION_FAILED and name not in reported:
@@ -129,7 +132,10 @@ def refusal_hold(name: str, refusal: RefusedWrite) -> Hold:
 
 
 def refusal_blocking_next_version(name: str, swarm: SwarmView) -> RefusedWrite | None:
-    """Return the stored refusal that holds up a secret's next version; a revocation's does not."""
+    """Return the refused write that the leader has stored for a secret; None if there is none.
+
+    A failed revocation does not count, because it does not delay the next version.
+    """
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
 

@@ -28,7 +28,7 @@ def service_condition(
     status: RolloutStatus | None,
     lost_tasks: Iterable[Task],
 ) -> ServiceCondition:
-    """Return a service's leading finding, with its tasks and the phase of its rollout.
+    """Return a service's condition: its top-ranked finding, its task counts and its rollout phase.
 
     Args:
         lost_tasks: The tasks of any service that may run a former version on a lost node.
@@ -83,7 +83,7 @@ def _version_name(
 def _hidden_failure(
     user: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
 ) -> ServiceFailure | None:
-    """Return how a service fails, although its status shows the update that may repair it."""
+    """Return the failure of a service whose status shows an update or a hold instead; else None."""
     if shown.state == State.DEGRADED:
         return None
     if status and shown.secret in status.failures:
@@ -106,5 +106,5 @@ def task_counts(
 
 @lru_cache(maxsize=1024)
 def _interned_counts(ready: int, desired: int) -> tuple[int, int]:
-    """Return one shared pair, since thousands of conditions have the same few counts."""
+    """Return a cached pair, to save memory: thousands of conditions have the same counts."""
     return ready, desired

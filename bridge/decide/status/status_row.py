@@ -30,9 +30,9 @@ class ServiceOfSecret:
 
     Attributes:
         version: The number of the version in its spec; None without one.
-        is_broken_until_updated: Whether it fails, and its spec is damaged or its credential is
-            dead.
-        dead_credential: The version whose loss it has yet to get over, if any.
+        is_broken_until_updated: Whether the service fails, and has a damaged spec or an invalid
+            credential, so that only an update can repair it.
+        dead_credential: The invalid credential that the service has, or is recovering from.
     """
 
     name: str
@@ -45,11 +45,14 @@ class ServiceOfSecret:
 
 @dataclass(kw_only=True, slots=True)
 class StatusRow:
-    """One row of the status: a secret, or a name that gives none.
+    """The inputs for one row of the status.
+
+    A row is about a configured secret, a secret that has left the configuration, or a name that a
+    tree or a service label requests but that cannot be resolved.
 
     Attributes:
-        target: None if the name is not that of a configured secret.
-        unresolved_hold: The hold of a tree, path or label that gives no secret.
+        target: The version that the secret should have; None if the secret is not configured.
+        unresolved_hold: The hold that says why a tree, path or label resolves to no secret.
         non_rollout_findings: The findings of the steps for leases and aliases, and the warnings.
         alarm: The hold that announces the expiry of a credential in use.
         outages: By service, the outage of Vault in which any of its credentials may have expired.
@@ -83,7 +86,7 @@ class StatusRow:
         return [hold for hold in self.holds if not hold.waits]
 
     def holds_on_failing_services(self) -> list[tuple[ServiceOfSecret, Hold]]:
-        """Return the failing services from which a hold keeps an update, each with that hold."""
+        """Return ``(service, hold)`` for each lasting hold on a failing service's update."""
         holds = [hold for hold in self.lasting_holds() if withholds_update(hold)]
         if not holds:
             return []
@@ -106,14 +109,17 @@ class StatusRow:
         return False
 
     def notices_for(self, reason: Reason) -> list[Hold]:
-        """Return the notices that have a reason."""
+        """Return the secret's notices with the given reason."""
         return [notice for notice in self.notices if notice.reason == reason]
 
 
 def services_of_secret(
     target: SecretTarget, rollouts: Iterable[ServiceRollout], without: Iterable[ServiceOfSecret]
 ) -> list[ServiceOfSecret]:
-    """Return a secret's services, followed by those that ask for it in vain."""
+    """Return the services of a secret: those in ``rollouts``, then the others in ``without``.
+
+    ``without`` has the services that should get the secret but cannot; see ``unserved_services``.
+    """
     secret = target.secret
     origins = {mapping.service: mapping.asked_by for mapping in secret.services}
     users = []
@@ -156,7 +162,7 @@ def unserved_services(
 def with_hand_made_services(
     users: Sequence[ServiceOfSecret], reports: Iterable[Hold]
 ) -> Sequence[ServiceOfSecret]:
-    """Add the services that have a secret only as a hand-made Docker secret.
+    """Return ``users`` plus the services that use only a hand-made Docker secret for this secret.
 
     Args:
         reports: The secret's holds and notices.

@@ -126,7 +126,7 @@ def _status_rows(
     deadlines: Sequence[CredentialDeadline],
     ages: Mapping[str, MaxAgeDeadline],
 ) -> Iterator[StatusRow]:
-    """Yield the configured secrets, then the former ones, then the names that give no secret."""
+    """Yield a row for each configured secret, each unconfigured one, and each unresolved name."""
     target_by_name = {target.secret.name: target for target in targets}
     unmet: dict[str, Hold] = {}
     for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
@@ -164,7 +164,10 @@ def _status_rows(
 
 
 def _stored_holds(subject: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
-    """Yield the holds that are stored in the swarm, and that no step has met in this cycle."""
+    """Yield holds for a secret's stored refusal and its pause, if no step has reported them.
+
+    The pause is reported only if the secret is ``Degraded``, or its version is set aside.
+    """
     if findings.refusal and not subject.lasting_holds():
         yield findings.refusal
     # Whoever fixes the service, or writes a better version, must know that no rollout will follow.
@@ -186,9 +189,10 @@ def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
 
 
 def _is_only_for_status(notice: Hold, context: Context) -> bool:
-    """Return whether a notice is of a file that was put back after a manual update.
+    """Return whether a notice should appear in the status, but not in plans or notifications.
 
-    No stack file repeats that update, so it needs no line in a plan, and no notification.
+    That is the notice that the bridge restored a secret file which somebody had removed from a
+    service outside any stack. No stack file will repeat that manual update.
     """
     if notice.reason != Reason.STALE_DEPLOY or not notice.steps:
         return False  # only the notice of a file that was taken away has steps of its own
@@ -204,7 +208,7 @@ def _next_wakeup(
 
 
 def _unconfirmed_ids(generations: Generations) -> frozenset[str]:
-    """Return the ids of all generations but those that are known to work, whatever their source."""
+    """Return the ids of the generations that are not known to work, for all types of source."""
     unconfirmed = set()
     for generation in (g for of_secret in generations.values() for g in of_secret):
         version = generation.mirror
@@ -224,7 +228,7 @@ def _secrets_to_read_again(
 
 
 def _needs_confirmation(target: SecretTarget) -> bool:
-    """Return whether a read of Vault needs confirming, so that the next one comes soon."""
+    """Return whether a secret waits for a second read of Vault to confirm the first."""
     holds = (target.hold, *target.unproven.values())
     return any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds)
 
@@ -240,7 +244,7 @@ def _is_work_in_progress(
 
 
 def _ages(targets: Iterable[SecretTarget], context: Context) -> dict[str, MaxAgeDeadline]:
-    """Return the age of each secret that has a ``max_age``, by name."""
+    """Return the ``max_age`` deadline of each secret that has one, by secret name."""
     ages = (
         (target.secret.name, max_age_deadline_of(target, context.world, context.now))
         for target in targets

@@ -1,6 +1,7 @@
-"""Marks the secrets whose credential ``precheck`` does not watch. It changes no decision.
+"""Reports in the status which credentials ``precheck`` is not checking. It changes no decision.
 
-Only the leader knows which passwords it has, so it publishes the result with its lease.
+Only the leader knows which passwords it has in memory to log in with. It therefore publishes the
+unchecked secrets together with the leader's lease, where commands read them.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[Secr
 
 
 def with_unchecked_reasons(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
-    """Return the plan with these causes, by secret name, in its conditions."""
+    """Return the plan with each ``Condition.unchecked`` set from ``causes``, by secret name."""
     if not causes:
         return plan
     conditions = (replace(c, unchecked=causes.get(c.name)) for c in plan.conditions)
@@ -43,7 +44,10 @@ def with_unchecked_reasons(plan: Plan, causes: Mapping[str, UncheckedCause]) -> 
 def with_leaders_precheck_state(
     plan: Plan, holder: LeaderLeaseHolder | None, desired: Desired, swarm: SwarmView, now: float
 ) -> Plan:
-    """Return a command's plan with the leader's causes. Without a leader, nothing is checked."""
+    """Return a command's plan with the secrets marked that the leader reports as unchecked.
+
+    If no bridge leads, every secret with a credential for ``precheck`` to check is marked.
+    """
     if holder and holder.leads(now):
         return with_unchecked_reasons(plan, holder.unchecked)
     names = (version.secret for version in generations_to_precheck(desired, swarm))

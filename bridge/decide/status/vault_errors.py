@@ -26,10 +26,11 @@ MAX_PUBLISHED_TEXT_LENGTH = 400
 
 
 def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -> VaultErrors:
-    """Return why Vault's current version is not the target, for each secret where it is not.
+    """Return the errors for the leader's heartbeat: why each secret cannot use Vault's version.
 
-    Requested names that have no secret are included as far as there is room. One entry stands for
-    all secrets if Vault as a whole is unreachable, or if there are too many.
+    Names that a tree or a service label requests, but that resolve to no secret, are included as
+    far as there is room. A single entry stands for all secrets if Vault as a whole is unreachable,
+    or if there are too many errors.
     """
     # The configured secrets come first.
     errors: dict[str, Unreadable] = {}
@@ -49,7 +50,7 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
         message = f"{first.message}, and {len(errors)} more"
         return {ALL_SECRETS: Unusable(first.reason, message, steps=steps_of(first))}
 
-    # Names that a tree or a service label requests in vain take the room that is left.
+    # Unresolved names from trees and service labels take the room that is left.
     configured = {target.secret.name for target in targets}
     for hold in context.unmet:
         if hold.waits or hold.secret in configured:
@@ -65,7 +66,10 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
 
 
 def _deleted_from_trees(context: Context) -> Iterator[str]:
-    """Yield the unmapped names that a command without Vault would take for secrets of a tree."""
+    """Yield the names of the former secrets of trees whose path was deleted.
+
+    A command cannot read Vault, and would otherwise assume that these secrets still exist.
+    """
     swarm = context.swarm
     for name, versions in sorted(context.unconfigured_versions.items()):
         tree = tree_of(name, versions[0].identity.source, context.desired.trees)
