@@ -3,8 +3,8 @@
 Renewals come first. Rollouts, marks and removals follow. A cycle then mirrors new versions for at
 most 2 s, so services roll while the others are still being mirrored. While services wait for
 ``max_in_flight``, it mirrors for only 0.25 s: a rollout takes several cycles, so long cycles would
-keep its place taken. Issuing comes last, because it may wait for a database. No action begins after
-10 s.
+keep those services waiting longer. Issuing comes last, because it may wait for a database. No
+action begins after 10 s.
 """
 
 from __future__ import annotations
@@ -178,10 +178,10 @@ class Applier:
         )
 
     def update_label_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
-        """Update the copies of versions' labels; a plan for this view must not begin before.
+        """Update the backup copies of versions' labels. Call this before ``apply`` for the view.
 
-        They follow from the swarm alone and change nothing that services have, so no plan lists
-        them. Only a failure is reported.
+        The copies follow from the swarm alone and change no service, so no plan lists these writes.
+        Only a failed write is reported.
         """
         now = self._clock()
         self._copy_retry_at = {key: at for key, at in self._copy_retry_at.items() if at > now}
@@ -251,7 +251,7 @@ class Applier:
                 return
 
     def _has_time_to_mirror(self) -> bool:
-        """Return whether this plan may mirror another version; the first call starts the time."""
+        """Return whether time is left to mirror a version; a plan's first call starts the timer."""
         if self._mirror_deadline is None:
             self._mirror_deadline = self._clock() + self._mirror_seconds
         return self._clock() < self._mirror_deadline
@@ -336,7 +336,10 @@ class Applier:
         comparer: ContentComparer,
         read: ReadVersion,
     ) -> Outcome:
-        """Store accepted content, with the labels that relate it to earlier versions."""
+        """Create a version's Docker secrets, with labels that compare it with earlier versions.
+
+        If ``action.former`` already holds the same bytes, only its label ``shape`` is updated.
+        """
         if action.former and has_content(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
@@ -369,7 +372,11 @@ class Applier:
         return Outcome(action, Result.DONE, created=created)
 
     def _resolve_name_clash(self, action: CreateSecret, data: FileContents) -> Outcome:
-        """Return the outcome of a name clash: done if the existing secret is the intended one."""
+        """Return the outcome when the name of a new Docker secret is already taken.
+
+        The action is done if the existing Docker secret is this version with this content. It is
+        refused if only the content differs. Otherwise the next cycle decides again.
+        """
         existing = [s for s in self._swarm.secrets() if _has_name(s, action.docker_name)]
         labels = (existing[0]["Spec"].get("Labels") or {}) if existing else {}
         ours = origin_of(labels) == origin_of(action.labels)
@@ -394,11 +401,13 @@ class Applier:
         return Outcome(action, Result.DONE)
 
     def _write_batch(self, action: Annotate) -> bool:
-        """Write all rollout records of a Docker secret with the first; return whether that worked.
+        """Write all of the plan's rollout records for one Docker secret in a single request.
 
-        If a record's update is then never sent, the state equals that after a crash: the next cycle
-        sends the update or drops the record. If the batch is refused, each record is written
-        separately (I8).
+        Return False if ``action`` is in no batch, or if the engine refuses the batch. Each record
+        is then written separately (I8).
+
+        If a service's update is never sent after its record was written, the state equals that
+        after a crash: the next cycle sends the update or drops the record.
         """
         records = self._batches.pop(action.secret_id, ())
         if len(records) < _SMALLEST_BATCH or not any(record is action for record in records):
@@ -461,7 +470,7 @@ class Applier:
 
 
 def _priority_of(chain: Chain) -> int:
-    """Return a chain's place in the order of a plan; chains of one place keep their order."""
+    """Return a chain's sort key: renewals first, then other actions, mirroring, and issuing."""
     if only_renews(chain):
         return 0  # nothing may let a lease expire
     if isinstance(chain[0], MintGeneration):
@@ -472,7 +481,7 @@ def _priority_of(chain: Chain) -> int:
 
 
 def _rollout_records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:
-    """Return the annotations that precede rollouts, grouped by the Docker secret's id."""
+    """Return the label writes that precede service updates, by the Docker secret's id."""
     notes = (note for *before, last in chains if isinstance(last, RollService) for note in before)
     return grouped(
         (note.secret_id, note)

@@ -1,7 +1,11 @@
-"""Switches aliases, and holds the values that Vault issues only once for that purpose.
+"""Switches aliases: removes each one, and creates it again with the value of another version.
 
-Other tools' labels are saved on the versions before an alias is removed, so that a crash does not
-lose them. Such a label may grant access, so the guard allows only what the former alias had.
+Vault returns some credentials only when it issues them, so their values are kept in memory for the
+switch.
+
+Other tools' labels on an alias are saved on the versions before the alias is removed, so that a
+crash does not lose them. Such a label may grant access, so the guard allows only the labels that
+the former alias had.
 """
 
 from __future__ import annotations
@@ -38,7 +42,11 @@ _ALIAS_DEPLOYED_MESSAGE = "a deploy has named the alias in the meantime"
 
 
 class IssuedValues:
-    """The values of the valid generations that have an alias, in memory only (I6)."""
+    """Keeps the values of issued credentials, to create their aliases later.
+
+    Vault returns such a value only once. It is kept while its generation is valid, and in memory
+    only (I6).
+    """
 
     def __init__(self) -> None:
         self._values: dict[str, FileContents] = {}
@@ -64,7 +72,11 @@ class IssuedValues:
         self._once_valid.discard(name)
 
     def forget_invalid(self, valid: Collection[str]) -> None:
-        """Drop the values of generations that were seen to be valid and are no longer."""
+        """Drop the values of generations that were in ``valid`` earlier, but are not now.
+
+        A value that was never listed stays, since the latest read of the swarm may predate its
+        generation.
+        """
         for name in self._once_valid.difference(valid):
             self.forget(name)
         self._once_valid.update(name for name in valid if name in self._values)
@@ -77,7 +89,7 @@ class AliasSwitcher:
 
     Args:
         whole: Opens a block that gets a grace period to finish after a stop.
-        copies: The source of the labels that a new alias keeps for its secret.
+        copies: Supplies the copies of versions' labels, and other tools' labels, for a new alias.
     """
 
     def __init__(
@@ -128,7 +140,11 @@ class AliasSwitcher:
         return Outcome(action, Result.DONE)
 
     def _confirmed_value(self, action: SwitchAlias) -> FileContents | None:
-        """Return the version's value if the engine confirms that it holds exactly these bytes."""
+        """Return the value for a new alias, after checking that the version holds the same bytes.
+
+        The value comes from memory or from Vault. Return None if it is no longer available. Raises
+        ``VaultRefused`` if Vault and the configuration now give other bytes.
+        """
         version = action.version
         if kept := self._values.get(version.docker_name):
             if self._has_content(version, kept):
@@ -151,7 +167,7 @@ class AliasSwitcher:
         )
 
     def _has_content(self, version: SecretVersion, data: FileContents) -> bool:
-        """Return whether a version has these files, as far as its Docker secrets are left."""
+        """Return whether a version holds ``data``; removed Docker secrets are not compared."""
         if data.keys() != version.as_created.files.keys():
             return False
         available = version.available_files
@@ -191,7 +207,7 @@ class AliasSwitcher:
         """Remove all aliases before creating any, so that no deploy gets files of two versions.
 
         Returns:
-            The file of each alias that the version has got, by the alias's id.
+            The file name of each alias that now belongs to the version, by the alias's id.
         """
         version = action.version
         copies = self._copies.copies_for_alias(version)

@@ -1,4 +1,8 @@
-"""Dates the content of a new version, by comparing each file with those of earlier versions."""
+"""Finds when each file of a new version first had its value, by comparing earlier versions.
+
+Say that version 5 changes only the field `note`, and `password` has been the same since version 2.
+The file with the password is then as old as version 2, which is the age that ``max_age`` checks.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,10 @@ def content_dates_of(
     *,
     read: ReadVersion | None = None,
 ) -> ContentDates | None:
-    """Return the dates of a new version; None if all its files are new.
+    """Return when each file of a new version first had its value.
+
+    Return None if no earlier version had any of these values, unless the version is being
+    recreated.
 
     Args:
         read: The reader that is shared with ``content_unchanged_since``.
@@ -51,7 +58,7 @@ def content_dates_of(
 
 
 def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) -> bool:
-    """Return whether a new version is no rotation, and each of its files has an earlier value."""
+    """Return whether a new version is not a rotation, and every file repeats an earlier value."""
     if dates is None or not dates.unchanged:
         return False
     return action.identity.created not in dates.files.values()
@@ -69,7 +76,7 @@ def _is_unchanged(action: CreateSecret, dates: ContentDates) -> bool:
 
 
 def _oldest_time_in_swarm(comparer: ContentComparer, action: CreateSecret, file: str) -> str | None:
-    """Return the time of the oldest Docker secret with the value of a file."""
+    """Return the earliest content date among the Docker secrets that hold a file's new value."""
     candidates: list[tuple[str, StoredFile]] = []
     for version_id, dates in action.earlier_content.dates.items():
         files = action.files[version_id]

@@ -29,11 +29,13 @@ def create_version_secrets(
     data: FileContents,
     labels: Mapping[str, str],
 ) -> DockerSecret:
-    """Create the Docker secrets of a version, and return the last one, which commits it (I10).
+    """Create a Docker secret for each file of a version; return the one that is created last.
 
-    The engine's answer has no date, so the result has none either.
+    That last Docker secret has the version's labels, so the version exists only once all its files
+    do (I10). The result's creation time is 0, because the engine's answer has none.
 
-    Raises the errors of ``Swarm.create_secret``. A later cycle removes any parts left behind.
+    Raises the errors of ``Swarm.create_secret``. A later cycle removes any Docker secrets left
+    behind.
     """
     files, driver = list(data), action.content.template_driver
     parts = {}
@@ -46,12 +48,18 @@ def create_version_secrets(
 
 
 def has_content(swarm: WritableSwarm, files: Mapping[str, StoredFile], data: FileContents) -> bool:
-    """Return whether a version has exactly these files. Raises the errors of ``Swarm.holds``."""
+    """Return whether the Docker secrets in ``files`` hold exactly the files and bytes of ``data``.
+
+    Raises the errors of ``Swarm.holds``.
+    """
     return files.keys() == data.keys() and all(swarm.holds(*files[f], data[f]) for f in data)
 
 
 def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str, StoredFile]:
-    """Return the Docker secrets of ``action.former``, or of one of ``action.earlier``, by file."""
+    """Return the Docker secrets of an existing version, by file name.
+
+    ``version`` is a pair of id and name: ``action.former``, or an entry of ``action.earlier``.
+    """
     return action.files.get(version[0]) or {"": StoredFile(*version)}
 
 
@@ -74,7 +82,7 @@ class ContentComparer:
     holds = has_same_bytes  # released name
 
     def has_same_value(self, stored: StoredFile, file: str) -> bool:
-        """Return whether a Docker secret has those bytes, but for a trailing newline."""
+        """Return whether a Docker secret equals a new file, ignoring a trailing newline."""
         if self.has_same_bytes(stored, file):
             return True
         key = stored.id, file
@@ -95,9 +103,9 @@ def same_content_labels(
     data: FileContents,
     comparer: ContentComparer | None = None,
 ) -> dict[str, str]:
-    """Return the labels that name earlier versions and files with the same bytes or value.
+    """Return the labels that list earlier Docker secrets with a new version's content.
 
-    Those exist when only another field of the path was changed.
+    The content repeats when, for example, a write changed only another field of the path.
     """
     comparer = comparer or ContentComparer(swarm, data)
     is_equal = comparer.has_same_bytes
@@ -119,7 +127,11 @@ def same_content_labels(
 def _ids_equal_except_newline(
     action: CreateSecret, data: FileContents, comparer: ContentComparer
 ) -> Iterator[str]:
-    """Yield the ids for ``SecretVersion.alike``."""
+    """Yield the ids of earlier Docker secrets that equal a new file, ignoring a trailing newline.
+
+    An earlier version counts only if at least one of its files does differ by that newline. The ids
+    become ``SecretVersion.alike``.
+    """
     for version in action.earlier:
         stored = stored_files(action, version)
         files = [

@@ -1,6 +1,10 @@
-"""Writes the copies of versions' labels, and lets actions treat a removed version like any other.
+"""Writes backup copies of versions' labels, and lets actions use them once a version is removed.
 
-``model/stored/copies.py`` says what the copies are for.
+Say that a clean-up removes `db_v1` because no spec names it, while its lease must still be revoked.
+`db_v2` has a copy of the labels of `db_v1`, so actions read and write that copy instead. A Docker
+secret that stores copies is called a *holder* or *keeper*.
+
+``model/stored/copies.py`` says more about the copies.
 
 The leader updates the copies before it carries out a plan, so a generation is copied before any
 service gets it. It does so again after issuing one or setting a version aside. Only a crash just
@@ -39,7 +43,7 @@ Json = dict[str, Any]
 
 
 class SwarmWithLabelCopies(SwarmWrapper):
-    """A swarm in which the copies of a removed version take the place of its Docker secret."""
+    """A Swarm client that uses the copy of a version's labels if the version is removed."""
 
     def __init__(self, swarm: WritableSwarm, instance: str) -> None:
         super().__init__(swarm)
@@ -52,7 +56,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
     # --- keeping the copies up to date -----------------------------------------------------------
 
     def plan_copy_updates(self, view: SwarmView) -> list[Annotate | NoteState]:
-        """Take the view on which the next plan rests; return the updates of copies that are due."""
+        """Return the writes that bring the copies of labels up to date.
+
+        This also stores ``view``, which the other methods use while the next plan is carried out.
+        """
         if view is not self._view:
             if view.copies != self._view.copies:
                 copies = latest_copies([view.copies]).values()
@@ -107,7 +114,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
             yield NoteState("", put, drop, Reason.SUPERSEDED, why)
 
     def apply_copy_update(self, note: Annotate | NoteState) -> Outcome:
-        """Carry out an update from ``plan_copy_updates``, unless a keeper has newer copies now."""
+        """Carry out a write from ``plan_copy_updates``, unless the copies have changed since."""
         if isinstance(note, NoteState):
             is_written = update_existing_state(self._swarm, self._instance, note.put, note.drop)
             return Outcome(note, Result.DONE if is_written else Result.MOVED)
@@ -126,12 +133,16 @@ class SwarmWithLabelCopies(SwarmWrapper):
     # --- labels for a new alias ------------------------------------------------------------------
 
     def copies_for_alias(self, version: SecretVersion) -> dict[str, str]:
-        """Return the copies with which an alias is created, since a deploy may follow at once."""
+        """Return the copies of versions' labels to put on a new alias of ``version``.
+
+        The alias gets them when it is created, since a deploy may follow at once and leave it as
+        the only Docker secret that a spec names.
+        """
         keepers = self._copy_holders.get(version.secret)
         return keepers.copies | keepers.copy_of(version) if keepers else {}
 
     def saved_foreign_labels(self, secret: str) -> dict[str, dict[str, str]]:
-        """Return the saved labels that others had put on a secret's aliases, by alias name."""
+        """Return the saved labels that other tools had put on a secret's aliases, by alias name."""
         keepers = self._copy_holders.get(secret)
         return {
             label.removeprefix(FOREIGN_LABELS): read_foreign_labels(text)
@@ -142,7 +153,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
         }
 
     def save_foreign_labels(self, alias: Alias) -> dict[str, str]:
-        """Save the labels that others have put on an alias before its removal, and return them."""
+        """Save other tools' labels of an alias on the secret's versions, and return those labels.
+
+        Call this before the alias is removed, so that a crash does not lose them.
+        """
         labels = _labels(self._swarm.secret(alias.id))
         label, text = FOREIGN_LABELS + alias.name, write_foreign_labels(labels)
         if text or alias.name in self.saved_foreign_labels(alias.secret):
@@ -154,7 +168,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
     # --- calls that may concern a removed version ------------------------------------------------
 
     def secret(self, secret_id: str) -> Json:
-        """Inspect one Docker secret, or the latest copy of it. Raises ``NotFound``."""
+        """Inspect a Docker secret; for a removed version, answer from the copy of its labels.
+
+        Raises ``NotFound``.
+        """
         if not self._is_removed(secret_id):
             return self._swarm.secret(secret_id)
         copy = self._latest_copy(secret_id)
@@ -165,7 +182,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
     def set_secret_labels(
         self, secret_id: str, index: int, name: str, labels: Mapping[str, str]
     ) -> None:
-        """Replace all labels of a Docker secret, or of its copies."""
+        """Replace all labels of a Docker secret; for a removed version, rewrite their copies."""
         if not self._is_removed(secret_id):
             self._swarm.set_secret_labels(secret_id, index, name, labels)
             return
@@ -183,7 +200,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
             raise NotFound(f"no copy of {name} is left")
 
     def remove_secret(self, secret_id: str) -> None:
-        """Remove a Docker secret, after its copies: they would take its place."""
+        """Remove the copies of a Docker secret's labels, and then the Docker secret.
+
+        If a copy were left, the next read of the swarm would show the version again.
+        """
         version = self._view.version_by_id.get(secret_id)
         keepers = self._copy_holders.get(version.secret) if version else None
         label = COPY + secret_id
@@ -198,7 +218,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
             self._swarm.remove_secret(secret_id)
 
     def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
-        """Compare data with a Docker secret or, if that was removed, with the alias that has it."""
+        """Return whether a Docker secret holds ``data``; if it was removed, compare its alias."""
         if not self._view.exists(secret_id):
             secret_id, name = self._view.alias_for_removed.get(secret_id, (secret_id, name))
         return self._swarm.holds(secret_id, name, data)
@@ -222,7 +242,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
         return copy
 
     def _is_in_state_config(self, secret_id: str) -> bool:
-        """Return whether the state config has a version's copy, or may have got it just now."""
+        """Return whether the state config has, or is due to get, a copy of a version's labels."""
         version = self._view.version_by_id.get(secret_id)
         keepers = self._copy_holders.get(version.secret) if version else None
         if keepers is None:
@@ -233,14 +253,17 @@ class SwarmWithLabelCopies(SwarmWrapper):
         )
 
     def _copy_holder_ids(self, secret: str, label: str) -> list[str]:
-        """Return the ids of the Docker secrets that have a kept label, or should have it."""
+        """Return the ids of a secret's Docker secrets that have ``label`` or should get copies."""
         keepers = self._copy_holders.get(secret)
         if keepers is None:
             return []
         return [s.id for s in keepers.existing if s.id in keepers.holder_ids or label in s.labels]
 
     def _write_label(self, keeper_id: str, label: str, text: str | None) -> bool:
-        """Set one label of a keeper, or drop it; return whether the keeper still exists."""
+        """Set a label on a Docker secret, or drop it if ``text`` is None.
+
+        Return False if the Docker secret no longer exists.
+        """
         try:
             if text is None:
                 write_labels(self._swarm, keeper_id, {}, [label])

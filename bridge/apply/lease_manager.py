@@ -65,7 +65,9 @@ _USED_AGAIN_MESSAGE = "something uses it again"
 
 
 def _precheck_refusal(action: MintGeneration, credential: NewCredential) -> str | None:
-    """Log in with a new credential; return the refusal, empty if accepted, or None if not tried.
+    """Log in to the database with a new credential; return the message if the login is refused.
+
+    The result is empty if the login succeeded, and None if it was not tried.
 
     A refused credential is a failed generation like any other, except that no service ever referred
     to it. It is retired, and the next one is issued after a backoff.
@@ -143,11 +145,11 @@ class LeaseManager:
     # --- a new generation ------------------------------------------------------------------------
 
     def issue(self, action: MintGeneration) -> Outcome:
-        """Issue a credential, and commit it by creating the Docker secret that holds it.
+        """Issue a credential in Vault, and store it in a new Docker secret.
 
-        Until then its custody token is provisional, so a credential that is lost expires by itself.
-        That also covers a lost answer to the creation, unless the next read of the swarm finds the
-        Docker secret.
+        The custody token is provisional until the Docker secret exists, so a credential that gets
+        lost expires by itself. It also expires if the engine's answer to the creation is lost,
+        unless the next read of the swarm finds the Docker secret.
         """
         view = self._read_swarm()
         generations = view.versions_of(self._instance, action.secret)
@@ -177,7 +179,11 @@ class LeaseManager:
     mint = issue  # released name
 
     def read_user_place_label(self, role: Source) -> dict[str, str]:
-        """Read the role of a pipeline's new lease; return the label with the place of its user."""
+        """Read a database role; return a label that says where it creates and drops its users.
+
+        This is for a lease that a pipeline has obtained and written to KV. After an error from
+        Vault, the result is empty.
+        """
         try:
             return user_location_label(self._vault.leases.role(role, patient=False))
         except VaultError:
@@ -186,7 +192,12 @@ class LeaseManager:
     def _commit_or_revoke(
         self, action: MintGeneration, existing_handles: frozenset[str], credential: NewCredential
     ) -> Outcome:
-        """Commit a credential; revoke it if that fails, unless a generation already has it."""
+        """Store a new credential in a Docker secret, and revoke the credential if that fails.
+
+        It is not revoked if the Docker secret may have been created all the same. If Vault has
+        returned the lease, token or serial of an existing generation, nothing is stored or revoked,
+        and ``VaultRefused`` is raised.
+        """
         if existing_handles & _credential_ids([Leased.read(credential.labels)]):
             raise VaultRefused(
                 Reason.VAULT_REFUSED,
@@ -219,7 +230,9 @@ class LeaseManager:
         absent: Collection[str] = (),
         except_ids: Collection[str] = (),
     ) -> bool:
-        """Read the swarm; return whether anything uses a static role's password: see ``InUse``.
+        """Read the swarm; return whether anything uses a password of a static role.
+
+        Only passwords from the rotation at ``created`` or later count.
 
         Args:
             absent: Ids of the tasks that do not count.
@@ -234,7 +247,10 @@ class LeaseManager:
         )
 
     def _commit(self, action: MintGeneration, credential: NewCredential) -> Outcome:
-        """Create the Docker secret that holds a credential, which commits it."""
+        """Run ``precheck`` on a new credential, and create the Docker secret that stores it.
+
+        A credential whose login is refused is stored too, but set aside.
+        """
         identity = Identity(action.source, ROLE_PATH_CREATED, action.version, credential.created)
         own_labels = {
             **labels_of(self._instance, action.secret, identity),
@@ -285,7 +301,10 @@ class LeaseManager:
     tend = renew_or_revoke  # released name
 
     def _prepare_fenced_write(self, action: TendGeneration) -> _Write | str:
-        """Read and fence; return the irreversible write, or the reason why it must not happen."""
+        """Prepare an irreversible write, then renew the leader's lease to be sure of still leading.
+
+        Return a function that makes the write, or a message that says why it must not be made.
+        """
         if action.step == CredentialStep.MAKE_PERMANENT:
             write = self._prepare_renewal(action)
         else:
@@ -336,7 +355,10 @@ class LeaseManager:
                 return self._prepare_lease_revocation(action, leased, view)
 
     def _prepare_retirement(self, action: TendGeneration, view: SwarmView) -> _Write | str:
-        """Mark a generation as retiring. The mark is final: it is never renewed again."""
+        """Prepare the label write that marks a generation as retiring, unless it is in use again.
+
+        The mark is final: the generation is never renewed again.
+        """
         if view.is_used(action.secret_id, action.absent):
             return _USED_AGAIN_MESSAGE
         raw = self._swarm.secret(action.secret_id)
@@ -354,7 +376,7 @@ class LeaseManager:
         return partial(self._vault.leases.revoke, leased.lease)
 
     def _prepare_custody_release(self, action: TendGeneration, leased: Leased) -> _Write | str:
-        """Revoke the custody token of a lease that has expired or was revoked."""
+        """Prepare the revocation of a custody token whose lease has expired or was revoked."""
         leases = self._vault.leases
         token = leases.token(leased.accessor)
         if token is None or leases.lease(leased.lease) is not None:
@@ -366,7 +388,7 @@ class LeaseManager:
     def _prepare_certificate_revocation(
         self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
-        """Revoke a certificate, if nothing uses it any more."""
+        """Prepare the revocation of a certificate, unless it must stay valid (I4)."""
         source = origin.identity.source
         if source.ending != InvalidatedBy.EXPIRY or not leased.serial:
             return _NOT_OURS_MESSAGE
@@ -378,7 +400,10 @@ class LeaseManager:
     def _prepare_role_rotation(
         self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
-        """Rotate the role of a credential without a lease, if nothing uses it any more."""
+        """Prepare the rotation of a static role, which invalidates a retired password.
+
+        The role is not rotated while its password is in use, unless ``action.even_used`` is set.
+        """
         source, created = origin.identity.source, origin.identity.created
         if source.ending != InvalidatedBy.ROTATION or not source.holds_role(leased.role):
             return _NOT_OURS_MESSAGE

@@ -1,4 +1,7 @@
-"""Finds the flaws that a version brings, as opposed to those that services already live with."""
+"""Finds the signs of damage that are new in a version, such as a field that has become empty.
+
+A flaw that an earlier version had too does not count, because services already run with it.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,9 @@ def new_flaws(
     read: ReadVersion,
     has_same_bytes: Callable[[StoredFile, str], bool],
 ) -> list[Flaw]:
-    """Return the flaws that no predecessor had; none without one. Raises ``VaultError``.
+    """Return those of a new version's flaws that none of the earlier versions had.
+
+    The result is empty if there are no ``predecessors`` to compare with. Raises ``VaultError``.
 
     Args:
         has_same_bytes: Returns whether a Docker secret has the bytes of a file of the new version.
@@ -52,7 +57,10 @@ def _is_new_flaw(
     former: Mapping[str, object] | None,
     predecessor: SecretVersion,
 ) -> bool:
-    """Return whether a flaw of a changed file is part of that change."""
+    """Return whether a flaw in a changed file is new, compared with one earlier version.
+
+    ``former`` has that version's fields, or is None if Vault cannot supply them.
+    """
     if flaw.field is None:
         return True
     if flaw.sign == DamageSign.EMPTY:

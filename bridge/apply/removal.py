@@ -1,7 +1,8 @@
-"""Removes Docker secrets, each after a fresh read of the swarm (I1) that serves a small batch.
+"""Removes Docker secrets, after a fresh read of the swarm shows that nothing needs them (I1).
 
 A read before each of 1,000 removals would mean 1,000 full reads, during which nothing else happens.
-A single read for all of them would go stale. These changes may happen between a read and a removal:
+A single read for all of them would go stale, so each read serves a small batch. These changes may
+happen between a read and a removal:
 
 1. A Spec refers to the secret. Then the engine refuses to remove it: it checks all Specs in the
    same transaction.

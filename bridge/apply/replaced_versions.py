@@ -11,7 +11,10 @@ from bridge.model.stored.replaced import ReplacedVersion
 def versions_replaced_by(
     action: CreateSecret, since: ContentOrigin | None, data: FileContents, comparer: ContentComparer
 ) -> list[ReplacedVersion]:
-    """Return the entries of the label ``replaces``, newest first."""
+    """Return the earlier versions whose values a new version replaces, for its label ``replaces``.
+
+    The newest comes first. A version with the same value as the new one is left out.
+    """
     replaced = {}
     for version in action.outgoing:
         # The label `same` names only one equal version, and hand-made ones may be duplicates.

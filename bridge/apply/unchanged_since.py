@@ -1,4 +1,8 @@
-"""Finds the version since which the content of a new version has been unchanged."""
+"""Finds the Vault version that introduced the content of a new version.
+
+Say that version 4 changes the password, and version 5 changes only another field. The content of
+version 5 is then unchanged since version 4, so ``wait`` can still confirm that rotation.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,10 @@ def content_unchanged_since(
     *,
     read: ReadVersion | None = None,
 ) -> ContentOrigin | None:
-    """Return the first of the consecutive versions with this content; None if none was mirrored.
+    """Return the first of the consecutive versions that have the new version's content.
+
+    Return None if ``action`` has no preceding version: for a secret's first version, and for a copy
+    made by ``resync``.
 
     Args:
         identical_id: Id of the newest earlier Docker secret with identical bytes.
@@ -45,7 +52,11 @@ def content_unchanged_since(
 
 
 def _extend_unchanged_range(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
-    """Return the label of a new version that has the content of the preceding one."""
+    """Return the content origin of a new version that has the same content as ``preceding``.
+
+    The origin stays that of ``preceding``. Its ``through`` advances to the new version only while
+    that rotation is unconfirmed.
+    """
     since = preceding.since or ContentOrigin(preceding.identity.version, preceding.identity.created)
     through = since.through or since.version
     # The order of events decides, since Vault's clock and the bridge's may differ.

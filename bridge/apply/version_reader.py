@@ -14,5 +14,8 @@ ReadVersion = Callable[[Identity], Mapping[str, object] | None]
 
 
 def version_reader(vault: Vault) -> ReadVersion:
-    """Return a reader that gets each version once. It holds values, so keep it for one action."""
+    """Return a function that reads a version's fields from Vault, and caches each answer.
+
+    The cache holds secret values, so keep the function for one action only.
+    """
     return cache(lambda identity: kind_of(identity.source).read_version(vault, identity))

@@ -5,8 +5,8 @@ A swarm event or a stop request cuts a wait short.
 At ``max_rps: 50``, reading 400 paths takes 8 s. A cycle waits only 2 s for them, and a decision
 with unread paths must be repeated. So the first cycle of ``sync`` waits for the rest, reads the
 whole swarm again, and decides once. It waits for as long as ``max_rps`` needs, and a second more.
-The limits are a tenth of ``--timeout``, and the renewal of the leader's lease after 10 s. A longer
-read has a cycle every 10 s.
+It stops waiting after a tenth of ``--timeout``, or when the leader's lease must be renewed, which
+is after 10 s. If reading takes longer, a cycle runs every 10 s.
 
 It does not wait if another bridge leads, or if the swarm shows possible work: a lease, a request, a
 secret without a version, or a service that is changing.
@@ -69,7 +69,7 @@ CREDENTIAL_LOOKUP_INTERVAL = 3600.0
 """Seconds between look-ups of the expiry of the bridge's own credential, if `http` is set."""
 
 CREDENTIAL_LOOKUP_RETRY = 60.0
-"""Seconds until that look-up is retried after Vault did not answer."""
+"""Seconds until the look-up of the bridge's own credential is retried, if Vault did not answer."""
 
 LEADER_REFRESH_TIMEOUT = 0.2
 """Timeout in seconds for prompting the leader to read Vault; its answer is not needed."""
@@ -82,7 +82,7 @@ class LeaderConfigurationDiffers(BridgeError):
 
 
 class UnknownSecret(BridgeError):
-    """A name is no secret of the configuration, of its trees or of a service's label."""
+    """A requested name matches no secret from the configuration, a tree or a service's label."""
 
     exit_code = Exit.USAGE
 
@@ -198,7 +198,7 @@ class Loop:
 
     @property
     def memory(self) -> Memory:
-        """The memory as of the latest cycle; safe in any thread."""
+        """The state that the latest cycle left for the next one; safe to read in any thread."""
         return self._reconciler.memory
 
     # --- one cycle -------------------------------------------------------------------------------
@@ -275,8 +275,8 @@ class Loop:
     def _run_cycle(self) -> float:
         """Run one cycle and handle its errors; return the seconds until the next one is due.
 
-        As a method of its own, it frees the view and the plan before the next cycle builds new
-        ones.
+        This is a separate method so that the cycle's view and plan are freed before the next cycle
+        builds new ones.
         """
         began = self._clock.boot()
         try:
@@ -328,7 +328,7 @@ class Loop:
         """
         now = self._clock.boot()
         if self._is_token_expiring != self._wiring.vault.is_token_at_max_ttl:
-            # Its last period may be shorter than an hour; or a fresh token has replaced it.
+            # Look up now: the token may expire within the hour, or a new token has replaced it.
             self._is_token_expiring = not self._is_token_expiring
             self._credential_lookup_due = now
         if now >= self._credential_lookup_due and not vault_problem_message(world.vault):
@@ -363,7 +363,7 @@ class Loop:
 
         Raises:
             SwarmError: The swarm gives no usable answer.
-            OtherConfiguration: Work remains, and the leader's configuration differs.
+            LeaderConfigurationDiffers: Work remains, and the leader's configuration differs.
             PlanDiffers: The changes that are due differ from the reviewed plan.
             UnknownSecret: One of the names is unknown.
         """
@@ -401,7 +401,10 @@ class Loop:
         return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
     def _wait_for_first_read(self, step: CycleResult, deadline: float | None) -> None:
-        """Skip idle cycles while paths are unread, until a renewal or the deadline is due."""
+        """If the plan has no work, wait for Vault's unread paths instead of running idle cycles.
+
+        The wait ends when a cycle is due for another reason, such as a renewal or the deadline.
+        """
         if not (step.plan.chains or step.plan.rolling):
             idle = replace(step, plan=replace(step.plan, holds=()))
             self._reconciler.wait_for_vault(self.pause_after(idle, deadline))
@@ -467,7 +470,10 @@ class Loop:
         return True
 
     def _step_until_complete(self, *, vault: bool = False) -> CycleResult:
-        """Run one cycle, repeating it if the lease is lost midway. Raises ``Cancelled``."""
+        """Run one cycle, and start it again if the leader's lease is lost midway.
+
+        Raises ``Cancelled`` after a stop request.
+        """
         while True:
             try:
                 return self.step(vault=vault)

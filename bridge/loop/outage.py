@@ -1,7 +1,7 @@
-"""Renews leases while the swarm cannot be used, in a thread that never calls the engine.
+"""Renews credentials in Vault while the swarm is unreachable, in a thread that never calls Docker.
 
 A call to a manager without a quorum hangs for 20 s or more, and the cycle with it. The leader's
-lease cannot be renewed then either, so leader and standbys alike do this.
+lease cannot be renewed then either, so both the leader and the standbys renew the credentials.
 
 The thread takes over after a failed cycle, or after 1 s without an answer from the engine. It uses
 the last read of the swarm.
@@ -56,7 +56,7 @@ from bridge.servers.vault.background import BackgroundWrites, StillRunning
 from bridge.sources.units import ReadUnits
 
 CHECK_INTERVAL = 0.5
-"""Seconds between two checks whether the swarm is away, and between two rounds of renewals."""
+"""Seconds between two checks whether the swarm is unreachable, and between rounds of renewals."""
 
 RENEW_AFTER_SILENCE = 1.0
 """Seconds without an answer of the engine after which renewals no longer wait for the cycle."""
@@ -73,7 +73,9 @@ class LastSwarmRead:
 
 
 class OutageLeaseRenewer:
-    """Renews the leases of one read of the swarm, during one outage. Not thread-safe.
+    """Renews the leases that the last read of the swarm showed, during one outage of the swarm.
+
+    Not thread-safe.
 
     Args:
         writes: Runs the renewals, so that a slow database delays no other lease (I8).
@@ -106,7 +108,7 @@ class OutageLeaseRenewer:
         )
 
     def outage(self, since: float) -> Outage:
-        """Return the state of all credentials, without a request."""
+        """Report the outage with each credential's last known state, without asking Vault."""
         context = self._context()
         credentials = tuple(
             credential_status_in_outage(version, context) for version in self._versions
@@ -156,7 +158,7 @@ class OutageLeaseRenewer:
             self._action_log.log_action(Outcome(action, Result.FAILED, str(error)))
 
     def _read_role(self, version: SecretVersion) -> None:
-        """Read the role for its limits; after an error, its last answer stays in use."""
+        """Read a generation's role for its TTLs; after an error, keep Vault's last answer."""
         source = version.lease_role or version.identity.source
         if source.leased:
             answer = read_vault_view(self._vault, ReadUnits((source,)), self._clock()).result_for(
@@ -183,11 +185,11 @@ class OutageLeaseRenewer:
 
 
 class SwarmOutageMonitor:
-    """Notices that the swarm is away, and runs a ``OutageLeaseRenewer`` until it is read again.
+    """Detects that the swarm is unreachable, and runs an ``OutageLeaseRenewer`` until it answers.
 
     Args:
-        silent_since: Returns since when the engine owes an answer, on the boot clock; None if it
-            owes none.
+        silent_since: Returns since when calls to the engine have gone unanswered, on the boot
+            clock; None if the engine has answered.
         log: A structlog logger.
     """
 
@@ -207,7 +209,7 @@ class SwarmOutageMonitor:
         self._failed_at: float | None = None
         self._is_logged = False
         self._state: tuple[LastRead | None, Outage] | None = None
-        """The thread's latest result, and the read that it rests on."""
+        """The read of the swarm that the thread works from, and its latest report of the outage."""
 
     @property
     def standby_needs_reads(self) -> bool:
@@ -225,7 +227,10 @@ class SwarmOutageMonitor:
         self.record_success()
 
     def record_outcome(self, outcome: Outcome) -> None:
-        """Record a generation that was just stored, since the next read may never come."""
+        """Add a generation that an action has just stored to the last read of the swarm.
+
+        Its lease is then renewed even if an outage begins before the next read.
+        """
         last_read, created = self._last_swarm_read.last_read, outcome.created
         if last_read is None or created is None or Leased.read(created.labels) is None:
             return
@@ -259,7 +264,10 @@ class SwarmOutageMonitor:
 
     @contextmanager
     def watching(self, vault: Vault) -> Iterator[None]:
-        """Run the thread until the block exits. It uses its own connections to this Vault."""
+        """Run the thread that renews leases during outages, until the block exits.
+
+        The thread uses its own connections to ``vault``.
+        """
         stop, finished = Cancellation(), threading.Event()
         arguments = (vault, stop.for_background_thread(), finished)
         threading.Thread(target=self._run, args=arguments, name="outage", daemon=True).start()
@@ -273,7 +281,7 @@ class SwarmOutageMonitor:
         return any(secret.leased or secret.content.lease for secret in self._desired.secrets)
 
     def _unreachable_since(self, timeout: float) -> float | None:
-        """Return when the swarm went away, on the boot clock; None if it has not.
+        """Return since when the swarm is unreachable, on the boot clock; None if it is reachable.
 
         Args:
             timeout: Seconds for which a call may go unanswered.
@@ -317,7 +325,7 @@ class SwarmOutageMonitor:
     def _renew_until_read(
         self, last_read: LastRead, since: float, vault: Vault, stop: Cancellation
     ) -> None:
-        """Renew the leases of one read until the swarm answers again. Raises ``Cancelled``."""
+        """Renew the leases in ``last_read`` until the swarm answers again. Raises ``Cancelled``."""
 
         def is_away() -> bool:
             is_latest = self._last_swarm_read.last_read is last_read

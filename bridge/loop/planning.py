@@ -1,13 +1,17 @@
-"""Turns an observation into a plan that may be carried out: decides, and reads again before writes.
+"""Makes a cycle's plan, and reads again what the plan's writes depend on before they are made.
+
+Say that the cached view calls for an update of `api`, but somebody has just deployed `api` and the
+event was lost. The bridge reads `api` again, sees the deploy, and decides again before it writes.
 
 ``docs/design/cost.md`` says which write needs which read.
 
-An update rests on its own service, on the labels of that service's versions, and on pauses and
-approvals. All of these are read afresh, and the update itself is a compare-and-set. It also rests
-on ``max_in_flight``, but the services in flight have open records, so every cycle reads them
-anyway. If a spec names an unknown Docker secret, or a node has changed, the whole swarm is read.
+An update depends on its own service, on the labels of that service's versions, and on pauses and
+approvals. All of these are read afresh, and the update itself is a compare-and-set. It also depends
+on ``max_in_flight``, but the services in flight have open rollout records, so every cycle reads
+them anyway. If a spec names an unknown Docker secret, or a node has changed, the whole swarm is
+read.
 
-One thing can be missed: a service outside the group that has just begun to use one of its versions.
+One thing can be missed: an unrelated service that has just begun to use one of those versions.
 The bridge then acts as if that deploy had come a moment later, which it cannot rule out in any
 case. Nothing that the service uses is removed, revoked or called unused, because those actions read
 everything.
@@ -16,15 +20,15 @@ The bridge does not wait for the events of its own writes. It reads each object 
 in the next cycle. If a write finds that somebody else was quicker, the next read is a full one.
 
 A full read of 1,000 services takes a good part of a second, so its first answer is already that old
-when it ends. It therefore serves further writes for three times its duration, and for at most 1 s.
-Events and the bridge's own writes are applied to it meanwhile. In a small swarm that time is too
-short to matter.
+when it ends. A full read therefore counts as fresh for three times its duration, and for at most
+1 s. Events and the bridge's own writes are applied to the view meanwhile. In a small swarm that
+time is too short to matter.
 
 While services wait for ``max_in_flight``, each of them will need a full read for its former
-version. The bridge then collects these writes. It pauses between two such reads for the duration of
-one read times the number of waiting services, and for at most 30 s. Some writes are never
-postponed: issuing, ``--revoke-first``, an adoption, and the switch of an alias that holds a bad
-value.
+version to be marked unused or removed. The bridge then postpones these writes, so that they share a
+read. It pauses between two such reads for the duration of one read times the number of waiting
+services, and for at most 30 s. Some writes are never postponed: issuing, ``--revoke-first``, an
+adoption, and the switch of an alias that holds a bad value.
 """
 
 from __future__ import annotations
@@ -60,7 +64,8 @@ class PlannedCycle:
 
     Attributes:
         has_full_read: Whether the view of the swarm rests on a fresh full read.
-        postpones: Whether the chains that may be postponed wait for a later full read.
+        postpones: Whether this cycle leaves the writes that need a full read, and are not urgent,
+            to a later cycle.
     """
 
     resolved: Resolved
@@ -76,7 +81,7 @@ class PlannedCycle:
 
 
 class CyclePlanner:
-    """Makes the plans of one bridge."""
+    """Makes each cycle's plan, and reads the servers again before the plan's writes."""
 
     def __init__(self, configured: Desired, observer: Observer, clock: Clock) -> None:
         self._configured = configured
@@ -92,7 +97,7 @@ class CyclePlanner:
         self._reuse_until = None
 
     def decide(self, resolved: Resolved, world: World, memory: Memory) -> PlannedCycle:
-        """Decide on the latest observation."""
+        """Return the plan for ``world``, reusing cached results for what has not changed."""
         swarm, now = self._observer.swarm, self._clock.boot()
         if swarm.is_whole and self._reuse_until is not None and now >= self._reuse_until:
             self.clear_cache()  # a result that was reused by mistake does not last
@@ -119,7 +124,10 @@ class CyclePlanner:
         return self._decide_on(self._observer.swarm.read_all(), cycle, memory)
 
     def confirm_before_writes(self, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
-        """Read again what the due writes rest on, and decide again until all of them have that.
+        """Read again the objects and paths that the due writes depend on; return the updated plan.
+
+        If a read shows a change, the cycle is decided again. That repeats until every due write is
+        based on a fresh read.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
@@ -146,7 +154,10 @@ class CyclePlanner:
     def _with_paths_read(
         self, cycle: PlannedCycle, memory: Memory, read_paths: set[Source]
     ) -> World:
-        """Read the paths that the due writes rest on, and add them to ``read_paths``.
+        """Read again the Vault paths that the due writes depend on; return the updated world.
+
+        Paths in ``read_paths`` are skipped unless a new request concerns them. The paths that are
+        read are added to that set.
 
         The latest poll may be minutes old. A version may be destroyed by now (I15), or another
         secret of its service may have changed with it.
@@ -172,7 +183,9 @@ class CyclePlanner:
         )
 
     def _unconfirmed_ids(self, plan: Plan, read_ids: set[str] | None) -> set[str] | None:
-        """Return the ids that must still be read for a plan; None if no read is needed.
+        """Return the ids of the services and Docker secrets to read again before a plan's writes.
+
+        None means that no read is needed. An empty set means that only the state config is read.
 
         Args:
             read_ids: The ids that this cycle has read for its writes; None if it made no such read.

@@ -79,7 +79,8 @@ class Reconciler:
         knowledge: The previous reconciler's latest read of the swarm.
 
     Attributes:
-        outages: Gets each read of the swarm, to renew its leases if no further one succeeds.
+        outages: Keeps the latest read of the swarm, and renews the leases in it while the swarm is
+            unreachable.
     """
 
     def __init__(
@@ -181,7 +182,7 @@ class Reconciler:
 
     @property
     def memory(self) -> Memory:
-        """The memory as of the latest cycle."""
+        """The state that the latest cycle left for the next one."""
         return self._memory
 
     def stand_by(self) -> str:
@@ -276,7 +277,10 @@ class Reconciler:
     keep_to = restrict_to_reviewed  # released name
 
     def defer_next_decision(self, timeout: float) -> None:
-        """Let the next cycle of an idle leader wait for unread paths, for at most ``timeout``."""
+        """Let the next cycle wait up to ``timeout`` seconds for unread paths before it decides.
+
+        The cycle waits only if this bridge leads and the swarm seems idle.
+        """
         self._decide_by = self._clock.boot() + timeout
 
     def step(self, *, vault: bool = False) -> CycleResult:
@@ -360,9 +364,10 @@ class Reconciler:
         return CycleResult(world, plan, outcomes)
 
     def _back_up_new_labels(self, outcomes: Iterable[Outcome]) -> None:
-        """Copy the labels of a new lease or quarantine now: the next cycle may be long in coming.
+        """Update the copies of labels at once if a credential was issued or a version set aside.
 
-        No spec may name that version, and nothing else could restore them after a clean-up.
+        The next cycle may come much later. Perhaps no spec names that version, so a clean-up could
+        remove its Docker secret, and only a copy could restore the labels.
         """
         if any(map(_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
@@ -371,7 +376,7 @@ class Reconciler:
                 )
 
     def _schedule_reads_and_save_view(self, cycle: PlannedCycle, *, leads: bool) -> None:
-        """Schedule the reads that a plan needs, and keep what an outage of the swarm would need."""
+        """Schedule the reads that a plan needs, and save the view for renewals during an outage."""
         self._observer.schedule_reads(cycle.plan, leads=leads)
         world, retired = cycle.world, ids_retired_by(cycle.due_plan)
         self.outages.record_read(
@@ -416,7 +421,7 @@ class Reconciler:
         self._auditor.record_outcome(outcome)
 
     def _with_reviewed_changes_only(self, cycle: PlannedCycle) -> PlannedCycle:
-        """Return the cycle with the part of its plan that was reviewed, if a review applies."""
+        """Return the cycle with its plan limited to the reviewed plan file, if there is one."""
         reviewed, world, plan = self._reviewed, cycle.world, cycle.plan
         if reviewed is None:
             return cycle
@@ -439,9 +444,10 @@ class Reconciler:
         self._memory = replace(memory, values=values.names)
 
     def _write_problems(self, plan: Plan, world: World) -> None:
-        """Write the current problems to the swarm, where operators' commands read them.
+        """Write Vault's errors, unchecked credentials and refused writes to the swarm.
 
-        If that write fails, the cycle continues, and the next one writes them.
+        Operators' commands read them there. If a write fails, the cycle continues, and the next
+        cycle tries again.
         """
         if self._wiring.must_not_act():
             return

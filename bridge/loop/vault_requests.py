@@ -1,4 +1,7 @@
-"""Answers the requests in Vault, in the order of writing, before a cycle acts.
+"""Answers the requests that operators write to Vault, oldest first, before a cycle acts.
+
+Say that version 7 of the request path asks for a pause. The leader stores the pause and its answer
+to version 7 in the state config, where a log lists the answers.
 
 A request's labels and its answer are one compare-and-set write to the state config. It succeeds
 only while the log is as it was read, so neither a crash nor a second leader repeats a request.
@@ -57,7 +60,7 @@ _LogUpdate = tuple[RequestLog, LabelChanges]
 
 
 class VaultRequestHandler:
-    """Follows the request path of one instance while this bridge leads.
+    """Polls the Vault path for operators' requests, and answers them while this bridge leads.
 
     Args:
         clock: Seconds since the epoch.
@@ -86,7 +89,7 @@ class VaultRequestHandler:
 
     @contextmanager
     def watching(self, wake: Callable[[], object]) -> Iterator[None]:
-        """Poll the path in a thread until the block exits."""
+        """Poll the request path in a thread until the block exits."""
         with self._watcher.watching(wake) if self._watcher else nullcontext():
             yield
 
@@ -96,7 +99,9 @@ class VaultRequestHandler:
             self._watcher.pause()
 
     def answer(self, view: SwarmView, read_swarm: Callable[[], SwarmView], *, fresh: bool) -> bool:
-        """Answer all new requests; return whether the view is outdated now.
+        """Answer the new requests in Vault; return whether ``view`` may be outdated as a result.
+
+        One call answers at most ``MAX_ANSWERS_PER_CYCLE`` requests.
 
         Args:
             read_swarm: Reads the whole swarm.
@@ -133,7 +138,11 @@ class VaultRequestHandler:
     def _next_log_update(
         self, view: SwarmView, latest: KvDocument | VaultError | None
     ) -> _LogUpdate:
-        """Return the log after the next answer or change, and the labels that go with it."""
+        """Return the request log after one more step, and the label changes to write with it.
+
+        A step answers the next request, starts a log for a new path, or records or clears a read
+        error.
+        """
         log, path = view.vault_requests, self._path
         if path is None or log.path != str(path):
             return RequestLog(path=str(path or "")), LabelChanges()
@@ -149,7 +158,7 @@ class VaultRequestHandler:
             return log, LabelChanges()  # a later cycle reads it
 
     def _first_log(self, path: KvPath) -> RequestLog:
-        """Return a log in which all that was written so far is behind the bridge."""
+        """Return a new request log that skips every request written to the path so far."""
         now = current_vault_time(self._vault)
         document = read_versions(self._vault, path)
         log = RequestLog(path=str(path), after=now)
@@ -192,7 +201,11 @@ class VaultRequestHandler:
     def _answer_version(
         self, path: KvPath, document: KvDocument, number: int, view: SwarmView
     ) -> tuple[RequestAnswer | None, LabelChanges]:
-        """Read one version and carry it out. Raises ``VaultError``."""
+        """Carry out the request in one version of the path; return the answer and label changes.
+
+        The answer is None if Vault has reused the version's number meanwhile. Raises
+        ``VaultError``.
+        """
         answer = partial(self._build_answer, document, number)
         created = document.versions[number].created
         try:
@@ -218,7 +231,7 @@ class VaultRequestHandler:
             text = request.text
             reply = operator.carry_out(request)
         except (*_REFUSALS, VaultError) as error:
-            # Even if a secret's path gives no answer: a pause may be waiting behind this request.
+            # Refuse even if Vault only failed to answer: a pause may be queued behind this request.
             return answer(RequestResult.REFUSED, str(error), text), LabelChanges()
         return answer(RequestResult.DONE, reply, text), operator.changes
 

@@ -44,11 +44,11 @@ CONFIRM_TIMEOUT = 2.0
 """Most seconds that an update waits for Vault to confirm that its version still exists."""
 
 MAX_CONFIRM_TIMEOUT = 8.0
-"""The limit of that wait if ``max_rps`` lengthens it, for a service with hundreds of paths."""
+"""Most seconds of waiting for Vault to confirm hundreds of paths at the rate of ``max_rps``."""
 
 
 class Observer:
-    """One bridge's observer of both servers.
+    """Reads Vault and the swarm for the cycles of one bridge.
 
     Looking up many leases is slow, so the leader's lease is renewed in between. The look-ups stop
     if it is lost.
@@ -192,7 +192,10 @@ class Observer:
     def observe_after_first_read(
         self, world: World, timeout: float
     ) -> tuple[World, Resolved] | None:
-        """Wait for the unread paths, and observe again; None if ``world`` should be decided now.
+        """Wait at most ``timeout`` seconds for Vault's unread paths, then observe again.
+
+        Return None without waiting if no path is unread, no time is left, or the swarm may have
+        work to do. The caller then decides on ``world``.
 
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
@@ -231,7 +234,7 @@ class Observer:
         The wait for answers is short, so that a Vault outage stops no rollout.
 
         Args:
-            delay: As for ``VaultWatcher.read_again``.
+            delay: Seconds to wait before reading; it applies only while background threads poll.
         """
         timeout = min(CONFIRM_TIMEOUT + len(sources) / self._max_rps, MAX_CONFIRM_TIMEOUT)
         self._watcher.read_again(sources, timeout, delay=delay)
@@ -246,7 +249,9 @@ class Observer:
         return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
     def _update_watched_sources(self, world: World) -> tuple[VaultView, Resolved]:
-        """Watch the tree paths and former roles that are needed now; return view and resolution.
+        """Update which tree paths and former roles are polled.
+
+        Return the view of Vault, and the configuration resolved against it.
 
         With background threads, answers for new paths arrive later and wake the loop.
         """
@@ -257,7 +262,7 @@ class Observer:
         if self._configured.trees or roles_changed:
             lacks_answers = self._watcher.set_sources(resolved.desired.sources + roles)
             if roles_changed:
-                # an alarm is sent once, with their date
+                # Read the roles now: an expiry alarm is sent only once, and its date needs them.
                 self._watcher.read_again(roles, CONFIRM_TIMEOUT)
             if lacks_answers or roles_changed:
                 self._watcher.resume(self._stopping)
@@ -269,8 +274,8 @@ class Observer:
     def schedule_reads(self, plan: Plan, *, leads: bool) -> None:
         """Schedule the reads and verifications that a plan needs.
 
-        Doubtful secrets get a confirming read soon, paths of secrets in a rollout are read first,
-        and services are verified if this bridge leads.
+        Secrets in ``plan.doubtful`` are read again soon, to confirm Vault's answer. The paths of
+        secrets in a rollout are read first. Services are verified only if this bridge leads.
         """
         if plan.doubtful:
             # A path that was still unread is due anyway, and would be read twice.

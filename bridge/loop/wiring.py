@@ -67,7 +67,10 @@ class Wiring:
         self.lead = Leadership(self.lease, lambda: self.cancellation.is_stop_requested)
 
     def silent_since(self) -> float | None:
-        """Return since when the engine owes either connection an answer; safe in any thread."""
+        """Return since when a call on either connection to Docker has gone unanswered; else None.
+
+        Safe in any thread.
+        """
         times = (self.swarm.silent_since, self._lease_connection.silent_since)
         return min((at for at in times if at is not None), default=None)
 
