@@ -470,7 +470,10 @@ class Applier:
 
 
 def _priority_of(chain: Chain) -> int:
-    """Return a chain's sort key: renewals first, then other actions, mirroring, and issuing."""
+    """Return a chain's sort key: renewals first, then other actions, mirroring, and issuing.
+
+    Chains with an equal key keep their order in the plan.
+    """
     if only_renews(chain):
         return 0  # nothing may let a lease expire
     if isinstance(chain[0], MintGeneration):

@@ -115,7 +115,7 @@ class AliasSwitcher:
         """
         spec = self._swarm.secret(action.version.id)["Spec"]
         marks = {UNUSED, RETIRING}
-        if not action.version.rolled_back:  # else services have returned to it all the same
+        if not action.version.rolled_back:  # otherwise services run it despite its quarantine
             marks.add(QUARANTINE)
         if not marks.isdisjoint(spec.get("Labels") or {}):
             return Outcome(action, Result.MOVED, "the version was withdrawn in the meantime")

@@ -147,9 +147,9 @@ class LeaseManager:
     def issue(self, action: MintGeneration) -> Outcome:
         """Issue a credential in Vault, and store it in a new Docker secret.
 
-        The custody token is provisional until the Docker secret exists, so a credential that gets
-        lost expires by itself. It also expires if the engine's answer to the creation is lost,
-        unless the next read of the swarm finds the Docker secret.
+        The custody token is provisional, and a later step makes it permanent once the Docker secret
+        exists. So a credential that gets lost expires by itself. It also expires if the engine's
+        answer to the creation is lost, unless the next read of the swarm finds the Docker secret.
         """
         view = self._read_swarm()
         generations = view.versions_of(self._instance, action.secret)
@@ -232,7 +232,8 @@ class LeaseManager:
     ) -> bool:
         """Read the swarm; return whether anything uses a password of a static role.
 
-        Only passwords from the rotation at ``created`` or later count.
+        Only passwords from the rotation at ``created`` or later count. Earlier passwords are
+        already invalid, and their services need the next password anyway.
 
         Args:
             absent: Ids of the tasks that do not count.
@@ -402,7 +403,8 @@ class LeaseManager:
     ) -> _Write | str:
         """Prepare the rotation of a static role, which invalidates a retired password.
 
-        The role is not rotated while its password is in use, unless ``action.even_used`` is set.
+        The role is not rotated while that password or a later one is in use. With
+        ``action.even_used``, only a later password prevents the rotation.
         """
         source, created = origin.identity.source, origin.identity.created
         if source.ending != InvalidatedBy.ROTATION or not source.holds_role(leased.role):

@@ -1,6 +1,7 @@
 """Finds the signs of damage that are new in a version, such as a field that has become empty.
 
-A flaw that an earlier version had too does not count, because services already run with it.
+The new version is compared with its *predecessors*, which ``versions_to_compare_flaws`` chooses. A
+flaw that a predecessor had too does not count.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ def new_flaws(
     read: ReadVersion,
     has_same_bytes: Callable[[StoredFile, str], bool],
 ) -> list[Flaw]:
-    """Return those of a new version's flaws that none of the earlier versions had.
+    """Return those of a new version's flaws that none of its ``predecessors`` had.
 
-    The result is empty if there are no ``predecessors`` to compare with. Raises ``VaultError``.
+    The result is empty if there is no predecessor to compare with. Raises ``VaultError``.
 
     Args:
         has_same_bytes: Returns whether a Docker secret has the bytes of a file of the new version.

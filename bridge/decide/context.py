@@ -37,7 +37,7 @@ class Context:
 
     @property
     def instance(self) -> str:
-        """Name of this bridge."""
+        """Name of this bridge's instance."""
         return self.desired.instance
 
     @property

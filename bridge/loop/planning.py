@@ -185,7 +185,8 @@ class CyclePlanner:
     def _unconfirmed_ids(self, plan: Plan, read_ids: set[str] | None) -> set[str] | None:
         """Return the ids of the services and Docker secrets to read again before a plan's writes.
 
-        None means that no read is needed. An empty set means that only the state config is read.
+        None means that no read is needed. An empty set means that only the state config and the
+        nodes are read.
 
         Args:
             read_ids: The ids that this cycle has read for its writes; None if it made no such read.

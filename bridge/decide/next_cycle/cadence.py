@@ -34,7 +34,7 @@ MAX_ERROR_PAUSE = 60.0
 """Longest pause after a failed cycle, in seconds."""
 
 MAX_WRITE_POSTPONEMENT = 30.0
-"""Most seconds for which writes that need a full read of the swarm are postponed, to share one."""
+"""Most seconds for which non-urgent writes are postponed, to share one full read of the swarm."""
 
 MIN_FULL_DECISION_INTERVAL, MAX_FULL_DECISION_INTERVAL = 60.0, 600.0
 """Least and most seconds between two decisions that, as a precaution, reuse no cached result."""
@@ -54,7 +54,7 @@ def full_decision_interval(took: float) -> float:
 
 
 def full_read_pause(took: float, waiting: int) -> float:
-    """Return for how many seconds to postpone the writes that need a full read of the swarm.
+    """Return the seconds after a full read during which non-urgent writes wait for the next one.
 
     After its update, each waiting service will need a full read before its former version is marked
     unused or removed. Postponing lets many services share one read, so that the cost for each

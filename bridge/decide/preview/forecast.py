@@ -479,7 +479,7 @@ def _remaining_holds(
     stuck: Mapping[_SecretAndService, Hold],
     rolled: Collection[_SecretAndService],
 ) -> Iterator[Hold]:
-    """Yield the holds that still need an operator after the plan, one per secret and service.
+    """Yield the lasting holds that remain after the plan, one per secret and service.
 
     A hold on a service counts only if ``next_plan`` or ``stuck`` holds that service too, because
     ``plan`` may remove the label that causes the hold.

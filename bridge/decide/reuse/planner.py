@@ -365,7 +365,7 @@ def _inputs_of_group(
 
 
 def _with_only_services(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
-    """Return a secret that lists only those of its services that are given."""
+    """Return a copy of the secret that lists only the services named in ``services``."""
     return replace(secret, services=tuple([m for m in secret.services if m.service in services]))
 
 

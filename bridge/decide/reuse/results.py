@@ -55,11 +55,11 @@ class SecretResult:
 
     Attributes:
         creations: The chain that mirrors a new version. It stays valid until it is carried out.
-        postponed: Its chains that may wait for a later full read.
+        postponed: The secret's chains that may wait for a later full read of the swarm.
         unconfirmed: Ids of the generations whose credential is not known to be valid.
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: When the result may change without any event; infinity if never.
-        valid_until: The time from which it must be decided again, even without a change.
+        valid_until: The time from which the secret must be decided again, even without a change.
         is_at_rest: Whether all its services have its newest version, which is good, and nothing is
             due for it.
     """

@@ -165,7 +165,7 @@ def expiry_to_show(subject: StatusRow, context: Context) -> float | None:
 
 
 def _obstacle_to_new_value(subject: StatusRow, context: Context) -> Hold | None:
-    """Return the hold on mirroring or issuing the next version, if it needs an operator."""
+    """Return the lasting hold on mirroring or issuing the next version; None if there is none."""
     target = subject.target
     if target is None or target.hold is None or target.hold.waits:
         return None

@@ -120,7 +120,10 @@ def _is_handled_by_rollout(
 
 
 def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVersion]) -> bool:
-    """Return whether the secret was rotated after the hand-made Docker secret was created."""
+    """Return whether the secret was rotated after the hand-made Docker secret was created.
+
+    If the bridge knows no former value to compare with, any later write to the Vault path counts.
+    """
     usable = [version for version in versions if not version.is_quarantined_for_all]
     if not usable:
         return False

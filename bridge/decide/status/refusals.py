@@ -78,7 +78,7 @@ def _secrets_acted_on(chains: Iterable[Chain]) -> set[str]:
 def _unreported_backoffs(
     memory: Memory, unrevoked: Iterable[Hold], chains: Iterable[Chain]
 ) -> dict[str, Backoff]:
-    """Return the backoffs by action, without those of the revocations that have a hold."""
+    """Return the backoffs by action key, except for revocations that ``unrevoked`` reports."""
     version_ids = {hold.version_id for hold in unrevoked}
     backoffs = dict(memory.backoffs)
     for chain in chains:

@@ -162,7 +162,7 @@ def unserved_services(
 def with_hand_made_services(
     users: Sequence[ServiceOfSecret], reports: Iterable[Hold]
 ) -> Sequence[ServiceOfSecret]:
-    """Return ``users`` plus the services that use only a hand-made Docker secret for this secret.
+    """Return the given services, plus those that have the secret only as a hand-made one.
 
     Args:
         reports: The secret's holds and notices.

@@ -126,7 +126,7 @@ def _status_rows(
     deadlines: Sequence[CredentialDeadline],
     ages: Mapping[str, MaxAgeDeadline],
 ) -> Iterator[StatusRow]:
-    """Yield a row for each configured secret, each unconfigured one, and each unresolved name."""
+    """Yield the rows of configured secrets, then of unconfigured ones, then of unresolved names."""
     target_by_name = {target.secret.name: target for target in targets}
     unmet: dict[str, Hold] = {}
     for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
@@ -164,9 +164,10 @@ def _status_rows(
 
 
 def _stored_holds(subject: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
-    """Yield holds for a secret's stored refusal and its pause, if no step has reported them.
+    """Yield holds for a secret's stored refusal and for its pause.
 
-    The pause is reported only if the secret is ``Degraded``, or its version is set aside.
+    The refusal is reported only if the secret has no lasting hold. The pause is reported only if no
+    step has reported it, and the secret is ``Degraded`` or its version is set aside.
     """
     if findings.refusal and not subject.lasting_holds():
         yield findings.refusal

@@ -66,9 +66,10 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
 
 
 def _deleted_from_trees(context: Context) -> Iterator[str]:
-    """Yield the names of the former secrets of trees whose path was deleted.
+    """Yield the names of the secrets whose path was deleted from a tree.
 
-    A command cannot read Vault, and would otherwise assume that these secrets still exist.
+    Only secrets with an alias, or of a tree that mirrors all its paths, are included. A command
+    cannot read Vault, and would assume that those secrets still exist.
     """
     swarm = context.swarm
     for name, versions in sorted(context.unconfigured_versions.items()):
