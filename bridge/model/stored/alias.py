@@ -16,12 +16,14 @@ from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, INSTANCE, LAYOUT,
 _STACK_LABELS = "com.docker.stack."
 
 _MAX_RECORDED_ALIASES = 200
-"""Most aliases that a version records; only repeated rollbacks give it several."""
+"""The most alias ids that a version's label keeps. Only repeated rollbacks add many."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Alias:
-    """The Docker secret that holds an alias's name between two switches.
+    """A Docker secret with a fixed name that holds a copy of one version's file.
+
+    Each switch to another version creates a new Docker secret, and so a new ``Alias``.
 
     Attributes:
         file: The entry of the secret's ``files`` that it holds; empty without ``files``.
@@ -78,14 +80,15 @@ def read_former_aliases(label: str) -> Mapping[str, str]:
 
 
 def former_aliases_label(recorded: Mapping[str, str], new: Mapping[str, str]) -> str:
-    """Return the ``aliased`` label with further aliases; both arguments map ids to files."""
+    """Return the ``aliased`` label's value with new aliases added; both map alias ids to files."""
     return json.dumps(dict([*recorded.items(), *new.items()][-_MAX_RECORDED_ALIASES:]))
 
 
 def foreign_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the labels of an alias that its successor gets too, such as Portainer's for access.
+    """Return the labels that other tools put on an alias, such as Portainer's access labels.
 
-    A stack's are left out, since ``docker stack rm`` would remove the alias.
+    A switch copies them to the new alias. A stack's labels are left out, since ``docker stack rm``
+    would otherwise remove the alias.
     """
     return {
         label: value
@@ -95,7 +98,7 @@ def foreign_labels(labels: Mapping[str, str]) -> dict[str, str]:
 
 
 def write_foreign_labels(labels: Mapping[str, str]) -> str | None:
-    """Return the label ``others.<alias>``, given the alias's labels; None if it needs none."""
+    """Return the value of ``others.<alias>``: other tools' labels on the alias; None if none."""
     others = foreign_labels(labels)
     return json.dumps(others, sort_keys=True, ensure_ascii=False) if others else None
 

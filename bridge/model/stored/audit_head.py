@@ -1,7 +1,8 @@
 """The head of the evidence chain, stored in the swarm so that it outlives files and bridges.
 
-The head is a label of the state config. It exposes an evidence file that was truncated or restored
-from a copy, since that file ends before it. A starting bridge continues the chain from the head.
+The head is the number and hash of the last evidence record, in a label of the state config. An
+evidence file that ends before the head was truncated or restored from a copy. A starting bridge
+continues the chain from the head.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""The dates of a version's content, which predates the version if an earlier one had it too.
+"""The label that records when a version's content first appeared.
 
-A version stores them in a label, because earlier Docker secrets get pruned. The label holds times
-and file names, and nothing derived from a value.
+The content is older than the version if an earlier version had the same bytes. The version stores
+the dates in a label, because earlier Docker secrets get pruned. The label holds times and file
+names, and nothing derived from a value.
 """
 
 from __future__ import annotations

@@ -15,13 +15,13 @@ from bridge.model.text.times import parse_nanoseconds
 
 @dataclass(frozen=True, slots=True)
 class ContentOrigin:
-    """The first of a run of consecutive versions with equal content.
+    """The version that introduced a value, which later versions repeat unchanged.
 
     Attributes:
         created: Vault's ``created_time`` of that version.
         rotated: Whether that version is known to have replaced a different value.
-        through: The last version of the run that was mirrored before its rotation was confirmed.
-            Later ones are no part of that rotation. None in an older bridge's label.
+        through: The last version with this value that was mirrored before the rotation was
+            confirmed. Later versions are no part of that rotation. None in an older bridge's label.
     """
 
     version: int

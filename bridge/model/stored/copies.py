@@ -1,10 +1,16 @@
 """Copies of a version's labels, which outlast the removal of its Docker secret.
 
-Docker protects only the secrets that a spec names, and calls all others unused. So those that a
-spec may name keep copies of the labels of their secret's versions. While no spec names any, the
-state config keeps them too. If a version's Docker secret is gone, each read of the swarm puts the
-latest copy in its place, under the same id. The rules then see the version as before, and its
-labels are written to the copies.
+Say that no service uses `db_v1` any more, and somebody removes it in a clean-up. Its labels
+recorded a lease that has yet to be revoked. `db_v2` has a copy of those labels, so the bridge still
+knows the lease.
+
+Docker refuses to remove only the secrets that a spec names, and calls all others unused. So each
+Docker secret that a spec may name keeps copies of the labels of its secret's other versions. While
+no spec names any version, the state config keeps the copies too.
+
+If a version's Docker secret is gone, each read of the swarm puts the latest copy in its place,
+under the same id. The rules then see the version as before, and changes to its labels are written
+to the copies.
 """
 
 from __future__ import annotations
@@ -22,7 +28,9 @@ from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
 
 @dataclass(frozen=True, slots=True)
 class LabelCopy(DockerSecret):
-    """A version's Docker secret without its value, as another one keeps it in a label.
+    """A copy of a version's name and labels, without the value, which survives its removal.
+
+    It is stored in a label of another Docker secret, or of the state config.
 
     Attributes:
         revision: A number that grows with each change.
@@ -63,7 +71,10 @@ def read_copy(version_id: str, text: str) -> LabelCopy | None:
 def latest_copies(
     keepers: Iterable[Mapping[str, str]], ignored_ids: Collection[str] = ()
 ) -> dict[str, LabelCopy]:
-    """Return the latest copy of each version by its id, given the labels of their keepers."""
+    """Return the latest copy of each version's labels, by version id.
+
+    ``keepers`` has the labels of each Docker secret or config that may store copies.
+    """
     latest: dict[str, LabelCopy] = {}
     for labels in keepers:
         for label, text in labels.items():
@@ -79,14 +90,17 @@ def latest_copies(
 
 
 def _belongs_to(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
-    """Return whether a copy is of its keeper's secret. One instance cannot speak for another."""
+    """Return whether a copy has the same instance and secret as the object that stores it.
+
+    This keeps one instance from supplying another's versions. A copy of an alias is refused too.
+    """
     own = (label for label in (INSTANCE, SECRET) if label in keeper)  # a config has no secret
     is_same = INSTANCE in keeper and all(copy.labels.get(label) == keeper[label] for label in own)
     return is_same and ALIAS_OF not in copy.labels
 
 
 def copies_in_state(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the state config's labels with copies and, if there are any, that of its instance."""
+    """Return the state config's ``copy.<id>`` labels and its ``instance``; empty without copies."""
     copies = {label: text for label, text in labels.items() if label.startswith(COPY)}
     return copies | {INSTANCE: labels.get(INSTANCE, "")} if copies else {}
 
@@ -94,7 +108,7 @@ def copies_in_state(labels: Mapping[str, str]) -> dict[str, str]:
 def removed_versions(
     secrets: Collection[DockerSecret], existing_ids: Collection[str], in_state: Mapping[str, str]
 ) -> list[DockerSecret]:
-    """Return the copies that stand for versions whose Docker secret is gone.
+    """Return the label copies of the versions whose Docker secret was removed.
 
     Args:
         secrets: All existing Docker secrets of the secrets in question.

@@ -2,7 +2,7 @@
 
 A version with ``files`` has one Docker secret for each file. The first carries all the version's
 labels and names the others, its *parts*. It is created last, which commits the version. A part that
-no version names is a *stray*: a crash left it behind, and no service ever gets it.
+no version names is an *orphan*: a crash left it behind, and no service ever gets it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class DockerSecret:
         labels: Excluded from the ``repr``, since they may contain a lease id: see ``Leased``.
         template_driver: The driver, such as ``golang``, with which the engine expands the value for
             each task; empty if tasks get the value verbatim.
-        removed: Whether the engine no longer has it, and this is a ``Copy`` of its labels.
+        removed: Whether the engine no longer has it, and this is a ``LabelCopy`` of its labels.
     """
 
     id: str
@@ -42,10 +42,10 @@ class DockerSecret:
 
 
 def intern_secret(secret: DockerSecret) -> DockerSecret:
-    """Intern a Docker secret: return an equal cached object, or cache this one.
+    """Return the cached object that equals a Docker secret, or else cache and return this one.
 
-    Most secrets never change. Successive reads of thousands of them thus share one set of labels,
-    and reuse what was parsed from them.
+    Most Docker secrets never change. Successive reads of thousands of them thus share one set of
+    labels, and reuse what was parsed from those labels.
     """
     cached = _CACHE.get(secret.id)
     if cached == secret:
@@ -79,17 +79,20 @@ def part_names(secret: str, files: list[str], docker_name: str) -> dict[str, str
 
 
 def part_labels(labels: Mapping[str, str], file: str) -> dict[str, str]:
-    """Return a part's labels, given the version's. They omit the source, which marks a version."""
+    """Return the labels for a file's Docker secret other than the first, given the version's.
+
+    They omit the ``source`` label, which would mark the Docker secret as a version of its own.
+    """
     return {**{key: labels[key] for key in _SHARED_LABELS}, FILE: file, **_LAYOUT}
 
 
 def first_file_labels(
     labels: Mapping[str, str], file: str, parts: Mapping[str, StoredFile]
 ) -> dict[str, str]:
-    """Return the labels of the first file, given the version's.
+    """Return the labels for the Docker secret of a version's first file, given the version's.
 
-    The source moves to another key, so that a bridge which predates layouts does not treat the file
-    as a version.
+    With ``files``, the source is stored as ``files_of``, so that a bridge which predates layouts
+    does not mistake this one file for a whole version.
     """
     if not file:
         return dict(labels)
@@ -98,12 +101,15 @@ def first_file_labels(
 
 
 def is_part(labels: Mapping[str, str]) -> bool:
-    """Return whether a Docker secret was created as a part, even if no version names it."""
+    """Return whether a Docker secret holds one of a version's files other than the first.
+
+    This is true even if no version lists the Docker secret.
+    """
     return FILE in labels and SECRET in labels and PARTS not in labels
 
 
 def read_parts(labels: Mapping[str, str]) -> dict[str, StoredFile]:
-    """Return the parts that a version names, by file; empty if the label is damaged."""
+    """Return the Docker secrets of a version's other files, by file; empty if damaged."""
     try:
         entries = json.loads(labels.get(PARTS, "{}")).items()
         return {file: StoredFile(*map(str, part)) for file, part in entries}

@@ -1,4 +1,8 @@
-"""The label that names a secret's hand-made Docker secrets, where only its entry knows them."""
+"""The label ``hand_made``, which lists hand-made Docker secrets that may hold a former value.
+
+It has the names that only the secret's entry in the configuration gives, so they are still known
+once that entry is removed.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,6 @@ def write_names(docker_names: Iterable[str]) -> str:
 
 
 def listed_names(version: SecretVersion) -> list[str]:
-    """Return the names in a version's label."""
+    """Return the names of the hand-made Docker secrets in a version's label ``hand_made``."""
     text = version.read_from.labels.get(HAND_MADE) if version.read_from else None
     return text.split(",") if text else []

@@ -22,14 +22,14 @@ _QUARANTINE_TEXTS = {
 
 
 def is_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> bool:
-    """Return whether a service's quarantine only keeps it on the version that it was adopted on."""
+    """Return whether ``adopt`` wrote a quarantine, to keep a service on its adopted version."""
     return mark.by == QuarantineCause.OPERATOR and any(
         v.adopted == mark.at for v in versions if v.adopted
     )
 
 
 def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: str) -> set[str]:
-    """Return the ids of the versions whose only quarantine for a service is an adoption's."""
+    """Return the ids of the versions that are set aside for a service only because of ``adopt``."""
     ids = set()
     for version in versions:
         mark = version.asides.get(service_id)
@@ -39,7 +39,10 @@ def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: s
 
 
 def without_adoption_marks(versions: Sequence[SecretVersion]) -> list[SecretVersion]:
-    """Return a secret's versions for a report: an adoption's marks say nothing against them."""
+    """Return a secret's versions without the quarantines that ``adopt`` wrote, for reports.
+
+    Those quarantines only keep a service on its adopted version, and show no fault.
+    """
     shown = []
     for version in versions:
         marks = {
@@ -109,7 +112,7 @@ class VersionHistory:
 
     @property
     def attempts(self) -> dict[str, RolloutAttempt]:
-        """The attempts by service id. The empty id holds a failure that applies to all services."""
+        """The rollouts by service id. The empty id holds a failure that applies to all services."""
         failed = {
             s: quarantine.at
             for s, quarantine in self.version.asides.items()
@@ -138,7 +141,7 @@ class VersionHistory:
 
     @property
     def operator_rollback(self) -> QuarantineOrBlock | None:
-        """An operator's rollback of all services, if there was one."""
+        """The quarantine with which an operator set the version aside for all services, if any."""
         for_all = (mark for mark in self.quarantines_and_blocks() if not mark.service_id)
         return next(for_all) if self.version.rolled_back else None
 
@@ -172,7 +175,7 @@ class VersionHistory:
 
     @property
     def out_of_use_at(self) -> float | None:
-        """When the credential was confirmed invalid or, without one, the version became unused."""
+        """When the credential was confirmed invalid; for a plain value, when it became unused."""
         leased = self.version.leased
         return parse_seconds_or_none(leased.ended if leased else self.version.unused)
 
@@ -209,7 +212,7 @@ class VersionHistory:
     move = describe_rollout  # released name
 
     def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> Span:
-        """Return the period in which the version was valid or, without a lease, in use.
+        """Return the period in which a credential was valid, or a plain value was in use.
 
         The bridge knows how long a value is accepted only if it has a lease. An unknown start is 0.
         """

@@ -48,7 +48,7 @@ from bridge.model.versions.labels import (
 
 REVOKE_BEFORE_ROLLOUT = "first"
 REVOKE_WITHOUT_GRACE = "now"
-"""Values of ``Leased.at_once``: revoke before services roll (first), or without grace (now)."""
+"""Values of ``Leased.at_once``: revoke before the rollout (first), or without grace (now)."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -65,7 +65,8 @@ class Leased:
         at_once: ``now`` to revoke without ``grace``, ``first`` to revoke even while services use
             it; otherwise empty.
         tries: The number of generations issued since the last good one, including this one.
-        vanished: When earlier leases were found to have vanished; only times that still count.
+        vanished: When earlier leases were found to be gone although the bridge had not revoked
+            them; only the recent times are kept.
         user: The database user name, which is not secret; empty if unknown.
         ttl: The lease's initial TTL in seconds; 0 if only the role has it.
         serial: For a certificate: its serial number.
@@ -78,7 +79,7 @@ class Leased:
         crashes: The number of consecutive generations that were issued because tasks crashed on
             the one before, including this one.
         requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
-            it answers, RFC 3339; empty if that path was not read when it was mirrored.
+            this generation fulfils, RFC 3339; empty if that path was not read when it was mirrored.
         chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
         user_place: For a database user: the ``UserLocation`` of its role when it was issued.
         user_left: Why the user may have outlived its lease; empty if nothing suggests that.
@@ -108,12 +109,15 @@ class Leased:
 
     @property
     def is_tracked(self) -> bool:
-        """Whether the credential may be valid, and only these labels can check or revoke it."""
+        """Whether the labels hold the lease id or serial of a credential that may still be valid.
+
+        Without these labels the bridge could neither check nor revoke the credential.
+        """
         return bool(self.lease or self.serial) and not self.ended
 
     @property
     def is_retiring_or_invalid(self) -> bool:
-        """Whether the credential is dead or retiring, or has expired or been revoked."""
+        """Whether the credential no longer works, is being retired, has expired or was revoked."""
         return bool(self.dead or self.retiring or self.ended)
 
     over = is_retiring_or_invalid  # released name
@@ -152,7 +156,7 @@ class Leased:
 
 
 def lease_digest(text: str) -> str:
-    """Return a digest by which lease ids or accessors are compared; a digest stays as it is."""
+    """Return the SHA-256 digest of a lease id or accessor; a digest is returned unchanged."""
     if text.startswith("sha256:"):
         return text
     return f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
@@ -210,7 +214,7 @@ def user_label(fields: Mapping[str, Any]) -> dict[str, str]:
 
 
 def custody_meta(instance: str, secret: str) -> dict[str, str]:
-    """Return the ``meta`` of a secret's custody tokens. Other tokens are never touched."""
+    """Return the ``meta`` that marks a secret's custody tokens; the bridge touches no others."""
     return {"bridge": instance, "secret": secret}
 
 
@@ -258,7 +262,10 @@ class GenerationView:
     moved = shifted  # released name
 
     def is_outdated(self, now: float) -> bool:
-        """Return whether the lease should have expired and the last lookup is a second old."""
+        """Return whether the lease needs a new lookup, because its known expiry has passed.
+
+        The last lookup must be at least a second old.
+        """
         if not isinstance(self.lease, Life):
             return False
         return self.lease.ends <= now and now >= self.as_of + 1.0

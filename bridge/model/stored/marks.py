@@ -35,7 +35,7 @@ def versions_in(references: Iterable[Mapping[str, Any]]) -> frozenset[str]:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RollRecord:
-    """The write-ahead record of one service's rollout, stored on the version being rolled out.
+    """The record of one service's rollout, written to the version's labels before the update.
 
     Attributes:
         before: The baseline: the replaced references as the engine had them, restored after a
@@ -64,7 +64,8 @@ class RollRecord:
         scaled_from: The count that a job had when the bridge scaled it to 0; else 0.
         uptime: The most seconds that a task of a server is known to have stayed up before this
             rollout; 0 for a worker, and in the records of releases up to 0.5.0.
-        starts_in_vain: Whether deploys have repeatedly replaced its tasks before any was up.
+        starts_in_vain: Whether deploys have repeatedly replaced the service's tasks before any was
+            up.
     """
 
     before: tuple[Mapping[str, Any], ...]
@@ -88,7 +89,10 @@ class RollRecord:
 
     @property
     def is_closed(self) -> bool:
-        """Whether the rollout is done, and will not reopen for the service's first tasks."""
+        """Whether the rollout is done and cannot reopen.
+
+        A rollout to a service that was scaled to 0 reopens once the service has tasks.
+        """
         return bool(self.done) and not self.untried
 
     @property
@@ -181,15 +185,18 @@ FAILURE_CAUSES = frozenset(
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class UndecidedTries:
-    """The tries of a version on a service while it had no verdict.
+    """The retries of a version on a service that also fails without that version.
+
+    The failure then gives no verdict on the version, so the bridge tries the version again.
 
     Attributes:
-        frame: The service's template hash at its failure. Another one ends the repair.
+        frame: The service's template hash at its failure. A change of the hash ends the retries.
         at: When the latest try began, or the version first failed; RFC 3339.
-        count: The number of tries so far, by which the pause grows.
-        on_healthy: The number of those that have stopped healthy tasks.
-        is_late: Whether the verdict was withdrawn so late that the outage is probably another one.
-            No healthy task then gets the version, and the verdict returns with the service.
+        count: The number of tries so far. The pause between tries grows with it.
+        on_healthy: The number of tries that have stopped healthy tasks.
+        is_late: Whether the service failed on the former version so much later that the two outages
+            are probably unrelated. No healthy task then gets the version, and the version counts as
+            failed again once the service has recovered.
     """
 
     frame: str
@@ -200,7 +207,7 @@ class UndecidedTries:
 
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> UndecidedTries:
-        """Parse the field of a quarantine's label."""
+        """Parse the ``tries`` field of a quarantine's label."""
         return cls(
             frame=str(raw["frame"]),
             at=str(raw["at"]),
@@ -218,7 +225,8 @@ class Quarantine:
         at: When the version was quarantined, RFC 3339.
         why: The explanation shown to users.
         tried: For a suspect: whether it was already tried alone.
-        tries: None if no repair may use the version, as in the labels of releases up to 0.5.0.
+        tries: The retries so far. None if the version must not be retried automatically, as in the
+            labels of releases up to 0.5.0.
         is_final: Whether a task that started after the failure has stayed up on the former version.
     """
 
@@ -231,7 +239,7 @@ class Quarantine:
 
     @property
     def is_undecided(self) -> bool:
-        """Whether the service has failed without the version too, so that it is tried again."""
+        """Whether the service has failed without the version too, so the version is tried again."""
         if self.tries is None:
             return False
         return self.by == QuarantineCause.SERVICE or (
@@ -320,7 +328,10 @@ class BlockedRollout:
 
 
 def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return masked replacements for the labels that earlier releases stored unmasked (I6)."""
+    """Return the quarantine and block labels that hold unmasked engine errors, now masked (I6).
+
+    Earlier releases stored those errors unmasked.
+    """
     masked = {}
     for label, text in labels.items():
         mark: Quarantine | BlockedRollout | None = None

@@ -9,7 +9,7 @@ from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timest
 
 @dataclass(frozen=True, slots=True)
 class TaskGap:
-    """A time without a task, in which the service is starting or else down."""
+    """A period in which a service has no running task, because it is starting or is down."""
 
     since: float
     is_down: bool
@@ -28,11 +28,12 @@ class TaskGap:
 
 @dataclass(frozen=True, slots=True)
 class UpBeforeUpdate:
-    """The bridge's update of a service that had all its tasks.
+    """The record that a service had all its tasks when the bridge updated it.
 
     Attributes:
         start: The seconds that the slowest of those tasks had needed to start.
-        due: Release 0.7.0 stores this instead, until a new task runs: when that task is late.
+        due: The time by which a new task should be running. Release 0.7.0 stores this instead of
+            ``start``, until a new task runs.
     """
 
     at: float
@@ -46,7 +47,7 @@ class UpBeforeUpdate:
 
     @classmethod
     def read(cls, text: str) -> UpBeforeUpdate:
-        """Parse the label. With a damaged time, the update precedes every outage."""
+        """Parse the label's value. A damaged time is read as 0, which precedes every outage."""
         at, _, second = text.partition(" ")
         if second.isdecimal():
             return cls(parse_seconds(at), start=float(second))

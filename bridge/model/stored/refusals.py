@@ -1,4 +1,4 @@
-"""Refusals that the state config stores for processes that did not observe them.
+"""Refused content and refused writes, stored in the state config for other processes to read.
 
 A ``ContentVerdict`` refuses a version's content, which is then not read again. A ``RefusedWrite``
 records a write that a server rejects, which is retried; its label is named ``trouble``.
@@ -18,10 +18,9 @@ from bridge.model.versions.source import Identity
 
 @dataclass(frozen=True, slots=True)
 class ContentVerdict:
-    """The refusal of a version's content. The value is not read from Vault again.
+    """The record that the bridge refused a Vault version's content, and will not read it again.
 
-    This is not the verdict on a failed rollout, which is stored as a ``Quarantine``. It is also
-    unrelated to the ``ContentVerdict`` classes of ``evidence.chain`` and ``report.vault_status``.
+    This is not the verdict on a failed rollout, which is stored as a ``Quarantine``.
 
     Attributes:
         shape: The ``Content.shape`` that was refused. A different shape gets a new attempt.

@@ -18,7 +18,8 @@ class ReplacedVersion:
     """A version that a later one replaces.
 
     Attributes:
-        number: None if Vault may have given it to another value, as after a path was deleted.
+        number: Its version number; None if Vault may have reused the number for another value, as
+            after a path was deleted.
     """
 
     id: str

@@ -25,7 +25,7 @@ FIELDS = f"{PREFIX}fields."
 RESUMED = f"{PREFIX}resumed"
 
 NEXT_GENERATION = "next"
-"""In place of an approved version's ``created_time``, for a credential that is not issued yet."""
+"""The value of ``Approval.created`` for a credential that Vault has not issued yet."""
 
 
 class RequestCommand(StrEnum):
@@ -56,10 +56,12 @@ class OperatorRequest:
         secret: For ``rollback``: the name of the target Docker secret, if the version has several
             copies.
         deletion: For ``rollback``: the version's ``Deletion`` that the operator was warned about.
-        written_until: For ``rollback``: versions that were written by then stay out, even if they
-            are mirrored later; RFC 3339. None if a read of Vault has shown that there are none.
-        newest_known, target_if_newer: For a ``rollback`` that chose its target without Vault: the
-            names of the newest Docker secret then, and of the target if Vault had a newer version.
+        written_until: For ``rollback``: versions that were written to Vault up to this time are set
+            aside, even if they are mirrored later; RFC 3339. None if a read of Vault has shown that
+            there are none.
+        newest_known, target_if_newer: For a ``rollback`` that chose its target without reading
+            Vault: the name of the newest Docker secret at that time, and the name of the target to
+            use instead if Vault turns out to have had a newer version.
         shape: For ``resync``: the ``Content.shape`` in the command's configuration.
         by: The account that ran the command, self-reported; empty if unknown.
         adopts: For ``adopt``: the hand-made Docker secrets, each with the version that it equals.
@@ -115,7 +117,10 @@ class OperatorRequest:
     written = stored_text  # released name
 
     def excludes_earlier_write(self, write: Identity) -> bool:
-        """Return whether a version that is not mirrored yet was written before this rollback."""
+        """Return whether this rollback also sets aside a Vault version that is not mirrored yet.
+
+        That is so if the version was written no later than ``written_until``.
+        """
         try:
             return parse_nanoseconds(write.created) <= parse_nanoseconds(self.written_until or "")
         except ValueError:
@@ -296,7 +301,10 @@ def requested_by_label(request: OperatorRequest | None, do: RequestCommand) -> d
 
 
 def _read_reason(raw: Mapping[str, object]) -> str:
-    """Return a stored reason. Earlier releases stored invalid UTF-8, which a page cannot encode."""
+    """Return an operator's stored reason, with invalid characters replaced.
+
+    Earlier releases stored invalid UTF-8, which the status page cannot encode.
+    """
     return str(raw.get("why", "")).encode(errors="replace").decode()
 
 
@@ -348,7 +356,7 @@ def read_approvals(labels: Mapping[str, str]) -> dict[str, Approval]:
 
 
 class WaitUntil(StrEnum):
-    """The point up to which a command waits for its request."""
+    """The stage of a rotation that a command waits for before it returns."""
 
     ROLLED = "rolled"  # all rollouts have finished
     ENDED = "ended"  # former credentials have also expired or been revoked
@@ -356,7 +364,7 @@ class WaitUntil(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RotationRequest:
-    """A rotation request from Vault: a version of the ``lease.rotate_on`` path.
+    """A request to rotate a credential, made by writing to the Vault path ``lease.rotate_on``.
 
     An operator's command is an ``OperatorRequest`` instead.
 
@@ -374,7 +382,7 @@ class RotationRequest:
 
     @property
     def label(self) -> dict[str, str]:
-        """The label for the Docker secret that is created in response."""
+        """The label that records this request on the Docker secret of the new credential."""
         raw = {"path": self.path, "version": self.version, "created": self.created}
         by = {"by": dict(self.by)} if self.by else {}
         return {REQUESTED: json.dumps({**raw, **by}, ensure_ascii=False)}
@@ -399,10 +407,9 @@ class AdoptionMatch:
 
     Attributes:
         secret_id: The id of the Docker secret.
-        version, created: The version's number and Vault's ``created_time``. ``HAND_MADE_VERSION``
-        and empty
-            if no Vault version has this content, or another Docker secret was adopted as that
-            version.
+        version, created: The version's number and Vault's ``created_time``. They are
+            ``HAND_MADE_VERSION`` and empty if no Vault version has this content, or if another
+            Docker secret was adopted as that version.
         same: The id of another Docker secret with equal bytes that was adopted as a Vault version;
             empty if there is none.
         alike: The id of a version's Docker secret that differs only in a trailing newline; or None.

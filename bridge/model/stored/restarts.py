@@ -1,4 +1,4 @@
-"""The label with a service's restarts of which Swarm's task history keeps no trace."""
+"""The label that records a service's restarts, which a short task history would lose."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from bridge.errors import PARSE_ERRORS
 
 Restarts = Mapping[str, tuple[float, ...]]
-"""The creation times of the latest two tasks that replaced a forgotten one, by slot or node."""
+"""By slot or node: when the latest two tasks were created whose predecessors Swarm has dropped."""
 
 
 def write_restarts(restarts: Restarts) -> str:

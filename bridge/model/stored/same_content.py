@@ -9,10 +9,10 @@ from bridge.model.stored.secret_version import SecretVersion
 
 
 def same_value_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the versions with the newest one's value, whatever newline ends it.
+    """Return the ids of the versions with the newest version's value, ignoring a final newline.
 
-    None of them may be revoked. Whether they work alike in a task is a question for
-    ``same_bytes_ids``.
+    None of them may be revoked. A task may still treat the newline as a difference, so use
+    ``same_bytes_ids`` to ask whether two versions work alike.
     """
     same = same_bytes_ids(newest, older)
     versions = (newest, *older)
@@ -29,7 +29,7 @@ def same_value_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set
 
 
 def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:
-    """Return whether either version's labels name the other as equal, but for a newline."""
+    """Return whether two versions' labels record equal values, ignoring a final newline."""
     for version, named in ((one, other), (other, one)):
         is_alike = all(file.id in version.alike for file in named.files.values())
         if version.same == named.id or (is_alike and named.files.keys() == version.files.keys()):
@@ -38,9 +38,11 @@ def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:
 
 
 def same_bytes_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the versions with the newest one's bytes, as after patching another field.
+    """Return the ids of the versions with exactly the newest version's bytes.
 
-    Each names another with the same bytes: an earlier one, or if it was adopted, Vault's version.
+    Such versions arise when another field of the Vault path is written. Each one's label ``same``
+    names a version with equal bytes: an earlier version or, for an adopted Docker secret, the
+    version from Vault.
     """
     same = {newest.id, newest.same}
     for version in older:
@@ -61,7 +63,10 @@ def _keeps_all_files(newest: SecretVersion, version: SecretVersion) -> bool:
 def with_other_content(
     newest: SecretVersion, older: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
-    """Return the older versions whose bytes differ, even if those in between are pruned."""
+    """Return the older versions whose bytes differ from the newest version's.
+
+    Equal content is recognised even if the versions in between were pruned.
+    """
     same = same_bytes_ids(newest, older)
     return [v for v in older if v.id not in same and not _is_unchanged_since(v, newest)]
 

@@ -83,9 +83,11 @@ class SecretVersion:
         created: When the engine created it, seconds since the epoch.
         instance: The bridge instance that manages it.
         secret: The secret's name in the configuration.
-        good: When all services had converged and baked on it, RFC 3339; empty until then.
-            Rules ask ``is_rollout_complete`` or ``is_proved`` instead, since it can mean either.
-        unconfirmed: The services for which ``good`` is not reported; None without any.
+        good: When all services had converged and baked on it, RFC 3339; empty until then. Rules ask
+            ``is_rollout_complete`` or ``is_proved`` instead, since a good version may still be
+            unconfirmed.
+        unconfirmed: The services whose only evidence for it is exits with 0, so that it is not
+            reported as good; None without any.
         unused: Since when no service or task has referred to it while a newer version is good, RFC
             3339; otherwise empty.
         retired: The former value of ``unused``, if that was withdrawn; otherwise empty.
@@ -107,7 +109,8 @@ class SecretVersion:
         asked: The operator's request that moves services to or away from it; None if there is none,
             or once they have moved.
         requested: The ``lease.rotate_on`` request that this generation was issued for, if any.
-        rollback: The rollback to this version, if it keeps out writes that were not mirrored yet.
+        rollback: The operator's rollback to this version, if that also sets aside Vault versions
+            that were not mirrored yet.
         end_asked: The operator's request to revoke its credential at once, if any.
         failed: When an operator cleared or replaced a failure's quarantine, RFC 3339; otherwise
             empty.
@@ -116,8 +119,9 @@ class SecretVersion:
         parts: The Docker secrets of its other files, by file.
         unchanged: Ids of earlier versions' Docker secrets that services may keep instead, because
             their bytes equal the same file of this version (``rollout.on_unchanged``).
-        alike: Ids of other versions' Docker secrets with the value of the same file of this
-            version. It covers only versions of which a file differs in a trailing newline.
+        alike: Ids of other versions' Docker secrets that have the same value as the corresponding
+            file of this version. Only versions in which some file differs by a trailing newline are
+            listed.
         dated: The content dates from its label, if it has one: see ``content_dates``.
         flaws: The signs of damage with which it was mirrored, as a message.
         aliased: The raw label that lists its aliases: see ``former_aliases``.
@@ -197,7 +201,7 @@ class SecretVersion:
 
     @property
     def removed(self) -> bool:
-        """Whether somebody removed its Docker secret, and a copy of the labels stands for it."""
+        """Whether somebody removed its Docker secret, so it is known only from a ``LabelCopy``."""
         return self.read_from is not None and self.read_from.removed
 
     @property
@@ -215,7 +219,7 @@ class SecretVersion:
 
     @property
     def as_created(self) -> SecretVersion:
-        """The version with the files and the shape that its labels give, even if some are gone."""
+        """The version as its labels describe it, including files that have since been removed."""
         return (SecretVersion.read(self.read_from) if self.read_from else None) or self
 
     @property
@@ -231,7 +235,10 @@ class SecretVersion:
 
     @property
     def lease_role(self) -> Source | None:
-        """The role of the lease; None without a lease, or if the lease belongs to another role."""
+        """The Vault role that issued the version's lease, as a ``Source``.
+
+        None without a lease, or if the lease does not belong to the role of the version's source.
+        """
         source, leased = self.identity.source, self.leased
         return None if leased is None else source.lease_role(leased)
 
@@ -315,39 +322,47 @@ class SecretVersion:
 
     @property
     def is_rollout_complete(self) -> bool:
-        """Whether its rollout is over, so that other services, aliases and credentials go on.
+        """Whether the version is labelled good, so that other services and aliases may get it.
 
-        That does not show that its value works: a service of unknown kind may only have exited.
+        Former credentials may then be retired too. This does not show that the value works, since a
+        service of unknown kind may only have exited with 0: see ``is_proved``.
         """
         return bool(self.good)
 
     @property
     def is_proved(self) -> bool:
-        """Whether all its services have once shown that they work on it."""
+        """Whether all its services have shown that they work on the version, now or earlier."""
         return bool(self.confirmed)
 
     @property
     def counts_as_working(self) -> bool:
-        """Whether it counts as a former value, which may be revoked or rolled back to.
+        """Whether the bridge takes the version's value to have worked in its services.
 
-        An unconfirmed version may have the new password beside a wrong host. That cannot be so for
-        the first value, which replaced none, nor for a credential that Vault has issued.
+        The version then counts as a former value, which may be revoked or rolled back to.
+
+        A proved version counts. A good but unconfirmed version usually does not, since it may hold
+        the new password together with a wrong host. That cannot be so for the first value, which
+        replaced none, nor for a credential that Vault has issued, so those count once they are
+        good.
         """
         is_first = not (self.replaces or (self.since and self.since.rotated))
         return self.is_proved or (self.is_rollout_complete and (is_first or bool(self.leased)))
 
     @property
     def counts_as_working_anywhere(self) -> bool:
-        """Whether it ``counts_as_working``, or falls short only because of other services."""
+        """Whether the version ``counts_as_working``, or at least one service has baked on it.
+
+        The second case does not count while the version is unconfirmed.
+        """
         return self.counts_as_working or (self.baked_anywhere and not self.unconfirmed)
 
     def is_unconfirmed_by(self, service_name: str) -> bool:
-        """Return whether a service's exits with 0 withhold the version's confirmation."""
+        """Return whether the version is unconfirmed because this service has only exited with 0."""
         return self.unconfirmed is not None and service_name in self.unconfirmed.services
 
     @property
     def confirmed(self) -> str:
-        """``good`` as reports may show it: empty until the version is first confirmed."""
+        """The time in ``good``, for reports; empty until the version is first confirmed."""
         is_withheld = self.unconfirmed and not self.unconfirmed.was_confirmed
         return "" if is_withheld else self.good
 
@@ -385,7 +400,7 @@ class SecretVersion:
         return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
 
     def as_replaced_entry(self, new: Identity) -> ReplacedVersion:
-        """Return the version as an entry of a later one's ``replaces``."""
+        """Return this version's entry for the ``replaces`` label of the later version ``new``."""
         old = self.identity
         same_life = (old.source, old.path_created) == (new.source, new.path_created)
         is_unambiguous = old.is_hand_made or (same_life and old.version < new.version)
@@ -408,24 +423,24 @@ class SecretVersion:
         return quarantine is not None and (not causes or quarantine.by in causes)
 
     def is_undecided_for(self, service_id: str) -> bool:
-        """Return whether a service has failed with the version and without it, and tries again."""
+        """Return whether a service failed both with and without the version, so a retry follows."""
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and self.gets_more_tries_under(quarantine)
 
     def gets_more_tries_under(self, quarantine: Quarantine) -> bool:
-        """Return whether a quarantine, which need not be written yet, leads to further tries."""
+        """Return whether the version would be tried again under a quarantine, stored or planned."""
         if not quarantine.is_undecided:
             return False
-        # While no service keeps a generation, each try would only postpone its successor.
+        # If no service has baked on a generation, a retry would only delay issuing the next one.
         return self.leased is None or self.baked_anywhere
 
     def tries_on(self, service_id: str) -> UndecidedTries | None:
-        """Return the tries that a service's quarantine records."""
+        """Return the record of the version's retries on a service; None if there is none."""
         quarantine = self.quarantine_for(service_id)
         return quarantine.tries if quarantine else None
 
     def has_a_try_left(self, service_id: str) -> bool:
-        """Return whether a further try on a service is pending or running."""
+        """Return whether the quarantined version is being, or will be, tried again on a service."""
         if self.is_undecided_for(service_id):
             return True
         quarantine = self.quarantine_for(service_id)
@@ -438,12 +453,12 @@ class SecretVersion:
         return self.open_record(service_id) is not None
 
     def deploys_block_start_on(self, service_id: str) -> bool:
-        """Return whether a service's open rollout records that deploys let no task come up."""
+        """Return whether deploys keep replacing this rollout's tasks before any of them is up."""
         record = self.open_record(service_id)
         return record is not None and record.starts_in_vain
 
     def finished_rollout_to(self, service_id: str) -> bool:
-        """Return whether the rollout to a service has finished, with or without a task."""
+        """Return whether the rollout to a service has finished, even if no task ran the version."""
         return self.rolled_at(service_id) is not None
 
     rolled = finished_rollout_to  # released name
@@ -459,7 +474,7 @@ class SecretVersion:
         return record.baseline_ids if record else None
 
     def only_undid_drift(self, service_id: str) -> bool:
-        """Return whether a service's latest rollout to this version only undid a drift."""
+        """Return whether a service's latest rollout to this version only undid a manual change."""
         record = self.records.get(service_id)
         return record is not None and record.repairs
 
@@ -471,20 +486,25 @@ class SecretVersion:
     sent_at = service_updated_at  # released name
 
     def untried_record(self, service_id: str) -> RollRecord | None:
-        """Return a service's record if its rollout finished without a task to prove the version.
+        """Return a service's rollout record if the service got the version while scaled to 0.
 
-        The result is None if the version is good, since other services have then proven it.
+        The result is None once a task has run, or if the version is good, since other services have
+        then proven it.
         """
         return None if self.good else self.never_run_record(service_id)
 
     untried = untried_record  # released name
 
     def is_untried_by(self, service_id: str) -> bool:
-        """Return whether a service got the version without a task, and no other has proven it."""
+        """Return whether a service got the version while scaled to 0, and it is not good yet."""
         return self.untried_record(service_id) is not None
 
     def never_run_record(self, service_id: str) -> RollRecord | None:
-        """Return a service's record if its rollout finished without a task, and none has run."""
+        """Return a service's rollout record if the service got the version while scaled to 0.
+
+        The result is None once a task has run. Unlike in ``untried_record``, it does not matter
+        whether the version is good.
+        """
         record = self.records.get(service_id)
         return record if record and record.done and record.untried else None
 
@@ -498,9 +518,10 @@ class SecretVersion:
     def is_proved_for(self, service_id: str) -> bool:
         """Return whether this version is proven, so a failure counts against the service.
 
-        A version that ``counts_as_working`` is. So is one on which the service was healthy until an
-        operator rolled it back, if the service is returning because the operator's choice failed.
-        No other rollback targets a version that is quarantined for all.
+        A version that ``counts_as_working`` is proven. So is a version that an operator rolled
+        back, if the service is now returning to it because the operator's target failed: the
+        service was healthy on it before. No other rollback targets a version that is quarantined
+        for all.
         """
         record = self.open_record(service_id)
         return self.counts_as_working or bool(
@@ -508,7 +529,7 @@ class SecretVersion:
         )
 
     def is_baked_or_never_failed(self, service_id: str) -> bool:
-        """Return whether the service has baked on the version, or ``has_failed`` is false."""
+        """Return whether this service has baked on the version, or no failure counts against it."""
         return self.has_baked(service_id) or not self.has_failed
 
     is_sound_for = is_baked_or_never_failed  # released name
@@ -530,7 +551,7 @@ class SecretVersion:
     aside_for = quarantine_for  # released name
 
     def block_for(self, service_id: str) -> BlockedRollout | None:
-        """Return the block of a service's rollout, unless a retry is in progress."""
+        """Return the record that a service's rollout is blocked; None if not, or during a retry."""
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
 
@@ -566,7 +587,10 @@ class SecretVersion:
         return self.open_record(service_id) or self.untried_record(service_id)
 
     def pending_request_for(self, service_id: str) -> OperatorRequest | None:
-        """Return the operator's request, unless the service has finished a rollout since then."""
+        """Return the operator's request on this version, if a service has yet to follow it.
+
+        A service has followed the request once it has finished a later rollout to this version.
+        """
         record, request = self.records.get(service_id), self.asked
         followed = record and request and parse_seconds(record.done) > parse_seconds(request.at)
         return None if followed else request
@@ -586,8 +610,8 @@ class SecretVersion:
     def without_removed_services(self, services: Collection[str]) -> SecretVersion:
         """Return the version without the quarantines, records and blocks of removed services.
 
-        A failure outlives its service (I15). A suspect cannot be tried alone on a removed service,
-        so it counts as failed.
+        A failure still counts after its service is removed, unless the version is good (I15). A
+        suspect cannot be tried alone on a removed service, so it counts as failed.
 
         Args:
             services: Ids of the existing services.
@@ -610,7 +634,10 @@ class SecretVersion:
     without_gone = without_removed_services  # released name
 
     def without_removed_parts(self, secret_ids: Collection[str]) -> SecretVersion:
-        """Return the version without its removed parts, and with a shape that shows the loss."""
+        """Return the version with only the parts whose Docker secrets are in ``secret_ids``.
+
+        If a part is missing, ``shape`` changes to list the remaining files.
+        """
         parts = {file: part for file, part in self.parts.items() if part.id in secret_ids}
         if len(parts) == len(self.parts):
             return self

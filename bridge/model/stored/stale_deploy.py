@@ -10,9 +10,9 @@ from bridge.errors import PARSE_ERRORS
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class StaleDeploy:
-    """A deploy that named a retired version for one service, or none at all.
+    """A deploy that gave a service a retired version of a secret, or removed the secret from it.
 
-    The label is on the newest version, since the retired one may be pruned at once.
+    The label is on the newest version, since the retired version may be pruned at once.
 
     Attributes:
         named: Name of the retired Docker secret; empty if the deploy took the file away.

@@ -15,7 +15,7 @@ MAX_REASON_LENGTH = 1000
 """The maximum length of an operator's reason, in characters."""
 
 MAX_FOR_DIAGNOSES, MAX_FOR_REQUESTS, MAX_BYTES = 1_000_000, 1_300_000, 1_500_000
-"""The config size up to which each class of labels is accepted; ``MAX_BYTES`` is for pauses."""
+"""The state config's size limits in bytes: for refusals and copies, requests, and pauses."""
 
 _URGENT = (PAUSE, RESUMED, AUDIT, VAULT_REQUESTS)
 _PROTOBUF_OVERHEAD = 12
@@ -32,18 +32,20 @@ def shortened(text: str, limit: int) -> str:
 
 
 def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str, str]:
-    """Return the labels to write, reduced to fit. A write that adds no bytes always passes.
+    """Return the state config's labels to write, dropping or shortening some to fit the limit.
+
+    A write that adds no bytes always passes.
 
     Raises:
-        StateFull: The write would exceed the limit of its class, and cannot be reduced.
+        StateFull: The write would exceed the limit for its kind of label, and cannot be reduced.
     """
     size = _total_size(wanted)
     if size <= MAX_FOR_DIAGNOSES or size <= _total_size(before):
         return wanted
     changed = [key for key, value in wanted.items() if before.get(key) != value]
     if any(key.startswith(_URGENT) for key in changed):
-        # A pause, a resume, the evidence head and the answer to a request in Vault, behind which a
-        # pause may wait, are never refused: other labels make room.
+        # A pause, a resume and the evidence head are never refused: other labels make room. Nor is
+        # the answer to a request in Vault, since the next request may be a pause.
         return _reduced(wanted, MAX_BYTES, _space_saving_edits(wanted))
     if all(key.startswith((REFUSED_WRITE, COPY)) for key in changed):
         # Store as many refusals and copies as fit. The bridge offers the rest again.

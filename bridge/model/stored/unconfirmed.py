@@ -1,4 +1,7 @@
-"""The label that withholds a good version's confirmation, under ``guess_workers: false``."""
+"""The label that keeps a good version from being reported while services only exit with 0.
+
+It is used only under ``guess_workers: false``.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ class UnconfirmedServices:
 
     @classmethod
     def read(cls, text: str) -> UnconfirmedServices:
-        """Parse the label's value. A damaged one names no service, so the tasks decide."""
+        """Parse the label's value. A damaged label is read as naming no service."""
         try:
             raw = json.loads(text)
             return cls(frozenset(map(str, raw["services"])), bool(raw.get("late")))

@@ -1,6 +1,7 @@
-"""The place where a database role creates its users, and the one where it drops them.
+"""Records where a Vault database role creates its users, and where it drops them.
 
-Vault revokes a lease by the role as it is then, and a user that it does not find is no error.
+Vault revokes a lease with the role's settings at that time, and reports no error if it does not
+find the user. So a user may outlive its lease if the two places differ.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ USER_LEFT = f"{PREFIX}user_left"
 
 @dataclass(frozen=True, slots=True)
 class UserLocation:
-    """The part of a role that says where its users are.
+    """The connection and databases in which a Vault database role creates and drops its users.
 
     Attributes:
         connection: The role's ``db_name``.
@@ -35,7 +36,7 @@ class UserLocation:
 
     @property
     def correct_revocation_statement(self) -> str:
-        """The revocation statement that finds a user of MongoDB."""
+        """The MongoDB revocation statement that drops users in the database where they are made."""
         return json.dumps({"db": self.created_in})
 
     def write(self) -> str:
@@ -55,7 +56,7 @@ class UserLocation:
 
 
 def user_location_label(role: Document | Unreadable | None) -> dict[str, str]:
-    """Return the label for a user that a role creates now; none if it is no database role."""
+    """Return the label that records where a role creates users; empty unless a database role."""
     if isinstance(role, RoleDocument) and role.user_place:
         return {USER_LOCATION: role.user_place}
     return {}

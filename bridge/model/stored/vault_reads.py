@@ -1,4 +1,4 @@
-"""A read of Vault that the leader makes for a command, since commands need only Docker.
+"""The label by which a command asks the leader to read Vault, so commands need only Docker.
 
 The command writes a label of the state config, the leader adds its answer, and the command removes
 the label. So the read began after the command did, whatever the clocks say.
@@ -21,7 +21,7 @@ READ = f"{PREFIX}read."
 
 @dataclass(frozen=True, slots=True)
 class FreshPaths:
-    """The metadata of KV paths, read after a request was made.
+    """The metadata of KV paths, which was read from Vault after a command asked for it.
 
     Attributes:
         error: Why a requested path is absent from ``documents``.
@@ -38,7 +38,7 @@ class FreshPaths:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VaultRead:
-    """One command's label.
+    """A command's request that the leader read some secrets' Vault paths, with the answer.
 
     Attributes:
         secrets: The names of the secrets whose paths to read. It cannot name any other path.

@@ -1,6 +1,7 @@
-"""The label that records how far the requests in Vault are answered, with the latest answers.
+"""The label that records which requests in the path ``vault.requests`` have been answered.
 
-It changes in the same write as the labels that a request sets, so each takes effect exactly once.
+The label also holds the latest answers. It changes in the same write as the labels that a request
+sets, so each request takes effect exactly once.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from bridge.model.versions.labels import PREFIX
 VAULT_REQUESTS = f"{PREFIX}vault-requests"
 
 KEPT_ANSWERS = 10
-"""As many as Vault keeps versions by default."""
+"""The number of latest answers to keep, which equals the versions that Vault keeps by default."""
 
 MAX_OLD_FAILED_ANSWERS = 5
 OLD_ANSWER_SECONDS = 86400.0
@@ -27,7 +28,7 @@ Otherwise a burst of requests would hide that some of them have had no effect.
 
 
 class RequestResult(StrEnum):
-    """What became of a request in Vault."""
+    """The outcome of an operator's request that was written to Vault."""
 
     DONE = "done"
     REFUSED = "refused"
@@ -36,7 +37,9 @@ class RequestResult(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestAnswer:
-    """The answer to one version of the request path. It quotes no field that was not understood.
+    """The bridge's answer to one request, which is one version of the path ``vault.requests``.
+
+    The answer never quotes a field that the bridge did not understand.
 
     Attributes:
         version, created: The version's number and Vault's ``created_time``.
@@ -56,13 +59,13 @@ class RequestAnswer:
 
     @property
     def is_for_dropped_versions(self) -> bool:
-        """Whether it stands for versions that Vault dropped before they were read."""
+        """Whether this answer reports requests that Vault dropped before the bridge read them."""
         return self.result == RequestResult.SKIPPED and not self.created
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestLog:
-    """The position of an instance in the versions of its request path.
+    """The record of how far an instance has answered the requests in ``vault.requests``.
 
     Attributes:
         path: The path that is followed; empty while ``vault.requests`` is off.
@@ -101,7 +104,11 @@ class RequestLog:
 
     @classmethod
     def read(cls, text: str | None) -> RequestLog:
-        """Parse the label's value. A damaged one counts as off, so that nothing is repeated."""
+        """Parse the label's value.
+
+        A damaged label is read as if ``vault.requests`` had been off, so no request is carried out
+        twice.
+        """
         try:
             raw = json.loads(text or "")
             after = str(raw["after"])
@@ -123,7 +130,7 @@ def _answers_to_keep(answers: tuple[RequestAnswer, ...]) -> tuple[RequestAnswer,
     older, latest = answers[:-KEPT_ANSWERS], answers[-KEPT_ANSWERS:]
     since = parse_seconds(latest[-1].at) - OLD_ANSWER_SECONDS
     undone = [a for a in older if a.result != RequestResult.DONE and parse_seconds(a.at) > since]
-    # Lost requests go last: nothing else shows that they were ever written.
+    # Prefer the answers for dropped requests: nothing else shows that they were ever written.
     kept = sorted(undone, key=lambda answer: answer.is_for_dropped_versions)[
         -MAX_OLD_FAILED_ANSWERS:
     ]

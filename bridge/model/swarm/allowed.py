@@ -1,14 +1,19 @@
-"""The references that a bridge may give a service. ``decide`` and the guard both ask here.
+"""The rules for how a bridge may change a service's secret references.
+
+Both ``decide`` and the guard use these rules. Say that `api` has `db_v1` as the file `db`. The
+bridge may put `db_v2` in that file. It may not give `db_v2` to a service that has no version of
+`db` and is not *mapped* to it, by the configuration or by a granted label.
 
 For each configured secret:
 
-1. **Swap.** A service that has one of its Docker secrets may get another in the same file. Of a
-   Docker secret that was removed, only the name tells whose it was.
-2. **Add or edit.** A mapped service may get files whose every field is the configured, the present
-   or the default one.
+1. **Swap.** A service that has one of its Docker secrets may get another in the same file. A
+   Docker secret that was removed has no labels, so its name decides which secret it belonged to.
+2. **Add or edit.** A mapped service may get files in which each field (target, uid, gid, mode)
+   has the configured, the present or the default value.
 3. **Take away.** A mapped service, or one in a rollout, may lose its files. A mapped one may also
-   lose a hand-made forerunner, and a renamed secret at a configured target.
-4. **Restore.** A service may get back what a roll record names.
+   lose a hand-made Docker secret that the secret replaces, and a renamed secret at a configured
+   target.
+4. **Restore.** A service may get back the references that a rollout record names.
 
 All other references stay as they are, in their order. The rules do not ask which version or which
 of its ``files`` a service gets: whoever can create a version chooses its content anyway.
@@ -31,20 +36,20 @@ from bridge.model.versions.names import is_version_name
 
 
 def secret_of(labels: Mapping[str, str], instance: str) -> str | None:
-    """Return the secret that a version, file or alias is of; None unless it is the instance's."""
+    """Return the secret name in a Docker secret's labels; None unless this instance owns it."""
     return labels.get(SECRET) if labels.get(INSTANCE) == instance else None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Allowance:
-    """The part of one service's references that one configured secret may change.
+    """The changes that the bridge may make to one service's references for one secret.
 
     Attributes:
         files: The files that the configuration or a granted label gives the service; empty if the
             service is not mapped.
         present: The references in the service's spec.
-        records: The service's roll records on the secret's versions.
-        docker_secrets: By id; at least those that the service has, or is to get.
+        records: The service's rollout records on the secret's versions.
+        docker_secrets: Docker secrets by id; at least those that the service has, or is to get.
     """
 
     instance: str
@@ -85,7 +90,7 @@ class Allowance:
         )
 
     def may_lose(self, reference: Reference, added: Collection[Reference]) -> bool:
-        """Return whether a present reference may go, in an update that adds some others."""
+        """Return whether an update may remove this reference while it adds those in ``added``."""
         if reference not in self.replaceable_references:
             return False
         if self.files or any(not record.done for record in self.records):
@@ -94,7 +99,7 @@ class Allowance:
 
     @cached_property
     def _allowed_files(self) -> list[RawReference]:
-        """The files in which the service may have the secret."""
+        """The ``File`` values (target, owner, mode) with which the service may have the secret."""
         present = [_file(reference) for reference in self.replaceable_references]
         places = [*present, *map(_file, self.restorable_references)]
         for fields in self.files:
@@ -103,7 +108,11 @@ class Allowance:
         return places
 
     def _is_predecessor(self, reference: Reference) -> bool:
-        """Return whether a reference is to a forerunner of the secret in a mapped service."""
+        """Return whether a mapped service's reference is to a Docker secret that may be replaced.
+
+        That is a Docker secret whose name the configuration accepts as a hand-made version of the
+        secret, or any of this instance's Docker secrets at a configured target, as after a rename.
+        """
         if not self.files or self._labels(reference).get(INSTANCE, self.instance) != self.instance:
             return False
         match = match_name(self.secret, reference.secret_name)
@@ -115,7 +124,10 @@ class Allowance:
         return self._secret_of(reference) is not None and reference.target in targets
 
     def _was_removed(self, reference: Reference) -> bool:
-        """Return whether a reference is to a version that is gone, as after Swarm's rollback."""
+        """Return whether a reference names a version whose Docker secret no longer exists.
+
+        A rollback by Swarm can restore references to removed Docker secrets.
+        """
         if reference.secret_id in self.docker_secrets:
             return False
         names = self.secret.names.values()
@@ -134,7 +146,7 @@ def forbidden_change(
 ) -> str | None:
     """Describe the first change of a service's references that no allowance covers, if any.
 
-    References name Docker secrets here, as the engine has them, and not versions.
+    The references must hold the engine's own Docker secret ids, not mapped to version ids.
     """
     added = [reference for reference in after if reference not in before]
     for reference in added:

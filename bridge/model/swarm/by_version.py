@@ -1,17 +1,20 @@
 """Maps the Docker secret ids in services and tasks to version ids.
 
-Usually the two are equal. But a version with several files has several Docker secrets, and an alias
-is a copy of one. With ``rollout.on_unchanged: skip``, an earlier version's Docker secret stands in
-for a later version with equal content; so does the remaining file of a destroyed version. After
-this step, no rule needs to handle these cases.
+Say that version 2 of `tls` has the Docker secrets `tls_cert_v2` and `tls_key_v2`, and that `web`
+refers to both. After the mapping, both references hold one id, that of version 2.
 
-Each file of a version is a Docker secret. That of the first file is created last, and its labels
-name the others by id. The version exists only from that moment, so files from two attempts are
-never mixed. One write to its labels changes the verdict on all files. Files that no version names
-are removed.
+Usually a version's id is the id of its only Docker secret. But a version with several files has
+several Docker secrets, and an alias is a copy of a Docker secret. With ``rollout.on_unchanged:
+skip``, an earlier version's Docker secret stands in for a later version with equal content; so does
+the remaining file of a destroyed version. After this step, no rule needs to handle these cases.
 
-A service that keeps the earlier Docker secret counts as having the new version. That ends if the
-new version is set aside. The comparison is stored when the version is created, so changing
+Each file of a version is a Docker secret. The first file's Docker secret is created last, and its
+labels name the others by id. The version exists only from that moment, so files from two attempts
+are never mixed. One write to those labels changes the verdict on all files. Files that no version
+names are removed.
+
+A service that keeps the earlier Docker secret counts as having the new version, unless the new
+version is set aside. The comparison is stored when the version is created, so changing
 ``on_unchanged`` later restarts nothing.
 """
 
@@ -48,7 +51,10 @@ def with_version_ids(view: SwarmView) -> SwarmView:
 
 
 def with_adopted_aliases(view: SwarmView) -> SwarmView:
-    """Return a mapped view in which the references to newly adopted aliases name their file."""
+    """Return the view with ``Reference.file`` set on each reference to an alias.
+
+    The view comes from ``with_version_ids``, which cannot know the aliases that were adopted since.
+    """
     services = []
     for service in view.services:
         references = []
@@ -174,7 +180,12 @@ class _VersionResolver:
     def _skipped_to(
         self, service_id: str, secret: tuple[str, str], ids: Sequence[str]
     ) -> SecretVersion | None:
-        """Return the newest version for which a service keeps these Docker secrets, if any."""
+        """Return the newest version that a service counts as having through these Docker secrets.
+
+        That version's ``unchanged`` label lists them as having its content, so the service needs no
+        update. The result is None if there is no such version, or if the service is not known to
+        work on the Docker secrets that it has.
+        """
         own = (
             self._version_by_docker_id[docker_id]
             for docker_id in ids
@@ -189,11 +200,11 @@ class _VersionResolver:
 
 
 def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
-    """Yield the id, version and file of each alias; tasks may still have one that was removed."""
-    # Versions with the same bytes pass an alias on, and the last one that had it counts.
+    """Yield the id, version and file of each alias, even of removed ones that tasks may have."""
+    # Several versions with equal bytes may list one alias. The newest is yielded last, and wins.
     for version in sorted(view.versions, key=lambda version: version.created):
         for alias_id, file in version.former_aliases.items():
-            if alias_id not in view.alias_by_id:  # else its own labels say what it holds
+            if alias_id not in view.alias_by_id:  # an existing alias is yielded below
                 yield alias_id, version, file
     for alias in view.alias_by_id.values():
         if held_version := view.version_by_id.get(alias.version_id or ""):

@@ -20,10 +20,10 @@ GUARD_VERSION_KEY = "VaultBridgeGuard"
 """Key that the guard adds to the answer of ``/version``, with its own version."""
 
 GUARD_REFUSAL_PREFIX = "the guard's rule"
-"""The words with which each refusal of the guard begins."""
+"""The start of each error message with which the guard refuses a request."""
 
 GUARD_WITHOUT_ENGINE = "the guard has no usable answer from"
-"""The words with which the guard says that it cannot reach the engine."""
+"""The text of the guard's error message when it cannot reach the engine."""
 
 GUARD_ENGINE_HINT = (
     "start the engine, or correct the guard's --engine and its access to that socket"

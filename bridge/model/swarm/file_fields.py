@@ -1,4 +1,4 @@
-"""Parses file fields, from the configuration and from service labels.
+"""Parses a secret file's target, owner and mode, from the configuration and from service labels.
 
 A service requests a secret with the label ``vault-bridge.<name>``. Its value is empty, or has the
 fields of Compose's long syntax: ``target=app.key,uid=1000,mode=0400``. Anyone who can deploy a
@@ -66,8 +66,8 @@ _READERS: Mapping[str, Callable[[str], Any]] = {
 def secret_request_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the values of the labels by which a service requests secrets, by secret name.
 
-    A bare ``vault-bridge.`` label keeps that as its name, which no secret can have. It must not
-    become the empty name, which elsewhere means all secrets.
+    A label named just ``vault-bridge.`` is returned under that full name, which no secret can have.
+    Removing the prefix would leave the empty name, which elsewhere means all secrets.
     """
     return {
         label.removeprefix(PREFIX) or label: value
@@ -78,7 +78,7 @@ def secret_request_labels(labels: Mapping[str, str]) -> dict[str, str]:
 
 @lru_cache(maxsize=4096)
 def read_request_label(value: str) -> FileFields | str:
-    """Parse a request label's value into file fields, or return an error message."""
+    """Parse the value of a service's label ``vault-bridge.<name>``, or return an error message."""
     fields: dict[str, Any] = {}
     for part in value.split(",") if value.strip() else ():
         key, equals, text = (piece.strip() for piece in part.partition("="))

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 FINGERPRINT, TEMPLATE_HASH_KEY, UNFORCED_TEMPLATE_HASH_KEY = "Fingerprint", "Frame", "UnforcedFrame"
-"""Keys of a TaskTemplate in which the guard gives the fingerprints of the spec that it hides."""
+"""Keys that the guard adds to a TaskTemplate, with fingerprints of the real spec that it hides."""
 
 
 def fingerprint(spec: Mapping[str, Any]) -> str:
@@ -41,7 +41,8 @@ def template_hash_without_secrets(spec: Mapping[str, Any]) -> str:
 def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
     """Return the template hash without the counter of ``--force``, which only restarts tasks.
 
-    The guards up to 0.6.0 give only the hash with that counter.
+    A guard of release 0.6.0 or older supplies only the hash with that counter, which is then
+    returned instead.
     """
     template = dict(spec.get("TaskTemplate") or {})
     if UNFORCED_TEMPLATE_HASH_KEY in template:
@@ -51,12 +52,18 @@ def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
 
 
 def release_hash(task_spec: Mapping[str, Any]) -> str:
-    """Return a task's template hash, without the placement, whose change need not replace it."""
+    """Return the fingerprint of a task's spec without its secrets and its placement.
+
+    The placement is left out because Swarm may keep a task when only the placement changes.
+    """
     return template_hash_without_secrets(_without_placement(task_spec))
 
 
 def release_hash_ignoring_force(task_spec: Mapping[str, Any]) -> str:
-    """Return that hash without the counter of ``--force``, unless an older guard hides it."""
+    """Return the fingerprint of a task's spec without secrets, placement and ``--force`` counter.
+
+    Behind a guard of release 0.6.0 or older, the fingerprint still includes the counter.
+    """
     return template_hash_ignoring_force(_without_placement(task_spec))
 
 
@@ -85,7 +92,7 @@ def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
 
 
 def _part(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
-    """Return a nested object of a node; an empty one if it is not a map."""
+    """Return a nested object of a node; an empty dict if the value is missing or no map."""
     part = node.get(key)
     return part if isinstance(part, dict) else {}
 

@@ -1,4 +1,4 @@
-"""Corrects a read of the swarm by its ended tasks, where the engine's own fields mislead."""
+"""Uses finished tasks to correct the times and counts in which the engine's fields mislead."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ _WANTED_STATES = frozenset(("ready", "running"))
 
 
 def with_finish_times_corrected(tasks: Sequence[Task]) -> list[Task]:
-    """Date each task that exited or failed no later than the creation of its successor.
+    """Return the tasks, with each exit or failure dated no later than the next task's creation.
 
-    An engine that restarts reports its ended tasks again, with the present time. A task that Swarm
-    stops keeps its time, since an update creates the successor first.
+    An engine that restarts reports its finished tasks again, with the present time. A task that
+    Swarm stopped keeps its time, since an update creates the successor before it stops the task.
     """
     finished = [task for task in tasks if _exited_or_failed(task)]
     if not finished:
@@ -43,7 +43,10 @@ def _exited_or_failed(task: Task) -> bool:
 def with_completed_marked(
     services: Sequence[Service | None], tasks: Iterable[Task]
 ) -> list[Service | None]:
-    """Mark the services whose latest task in each slot has exited with 0, and is not restarted."""
+    """Return the services, with ``completed`` set on those that have finished like a job.
+
+    Such a service has ``may_complete``, and the latest task in each of its slots has exited with 0.
+    """
     latest: dict[str, dict[tuple[int, str], Task]] = {
         s.id: {} for s in services if s and s.may_complete
     }
@@ -59,7 +62,10 @@ def with_completed_marked(
 
 
 def _have_completed(latest: Iterable[Task]) -> bool:
-    """Return whether tasks have all exited with 0, apart from those that left with their node."""
+    """Return whether the tasks have all exited with 0, and there is at least one.
+
+    Tasks that were stopped from outside or lost with their node are ignored.
+    """
     counted = (
         t
         for t in latest
@@ -71,11 +77,11 @@ def _have_completed(latest: Iterable[Task]) -> bool:
 def with_nodes_counted(
     services: Sequence[Service | None], tasks: Iterable[Task]
 ) -> list[Service | None]:
-    """Return the services, the global ones with the number of nodes that should run a task.
+    """Return the services, with ``desired_tasks`` of each global service counted from its tasks.
 
-    The engine counts the tasks that it currently wants running. It wants none while each waits to
-    start: after a crash for ``RestartPolicy.Delay``, and after ``MaxAttempts`` forever. A service
-    that crashes on every node would seem to be scaled to 0.
+    The engine counts only the tasks that it currently wants running. That leaves out a node after a
+    crash, for ``RestartPolicy.Delay``, and after ``MaxAttempts`` forever. A service that crashes on
+    every node would seem to be scaled to 0.
     """
     global_services = {s.id: s for s in services if s and s.kind == ServiceMode.GLOBAL}
     global_tasks = [task for task in tasks if task.service_id in global_services]
@@ -94,7 +100,7 @@ def with_nodes_counted(
 
 def _should_run(latest: Task, service: Service) -> bool:
     """Return whether a node should run a task of a global service, judging by its latest task."""
-    # A server that the engine stops as unhealthy may exit with 0, and `on-failure` leaves it so.
+    # A server that the engine stops as unhealthy may exit with 0, and stay down (`on-failure`).
     was_stopped = latest.exited_with_0 and service.unhealthy_after > 0 and not service.runs_once
     has_failed = (latest.failed or was_stopped) and not latest.lost
     given_up = has_failed and service.secret_ids <= latest.secret_ids

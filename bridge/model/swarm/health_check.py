@@ -1,4 +1,4 @@
-"""The time that a health check needs to stop a task."""
+"""The timings of a service's health check, such as how long it needs to stop a failing task."""
 
 from __future__ import annotations
 
@@ -19,8 +19,9 @@ TIMINGS = ("Interval", "Timeout", "Retries")
 def time_to_fail(container: Mapping[str, Any]) -> float:
     """Return the most seconds for which a task stays ``running`` after its last good probe.
 
-    Each probe may hang until its timeout, as one does that waits for a database. The start period
-    does not count: it ends with the first good probe. The result is 0 without a health check.
+    Each probe may hang until its timeout, for example while it waits for a database. The start
+    period does not count, since it ends with the first good probe. The result is 0 without a health
+    check.
 
     Args:
         container: A ``ContainerSpec``. Timings without a test apply to the image's test.

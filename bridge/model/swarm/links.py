@@ -1,12 +1,16 @@
 """Finds the part of a swarm that a change can affect.
 
+Say that `api` uses the secrets `db` and `tls`, and `web` uses `tls` too. The two services and the
+two secrets form a group. A change to `api` cannot affect anything outside that group.
+
 Each service, Docker secret and configured secret has keys: its own id and names, and those that it
 mentions. Objects that share a key are linked. No rule looks beyond the objects that are linked to
-its subject, directly or through others, so each such group can be judged by itself.
+its subject, directly or through others, so each group can be decided separately.
 ``decide/reuse/__init__.py`` lists the exceptions.
 
-A secret that all services take would make them one group. While it is at rest, a group may include
-it without its other services. The group's user must then expect a partial result for that secret.
+A secret that all services use would join them all into one group. So while the caller says that
+such a secret is at rest (see ``AtRest``), a group may include the secret without its other
+services. The caller must then expect a partial result for that secret.
 """
 
 from __future__ import annotations
@@ -33,10 +37,10 @@ _K = TypeVar("_K")
 _V = TypeVar("_V")
 
 AtRest = Callable[[str], bool]
-"""Says by a secret's name whether a group may include it without its other services."""
+"""A test of a secret's name: may a group include the secret without its other services?"""
 
 MANY_SERVICES = 3
-"""Fewest services of a secret for which it is worth leaving some out."""
+"""The number of services from which a group may leave out some of a secret's services."""
 
 _SECRET, _SERVICE, _PATTERN = "secret", "service", "pattern"
 _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
@@ -48,12 +52,12 @@ def secret_key(name: str) -> Key:
 
 
 def service_key(name: str) -> Key:
-    """Return the key of a service name, whether a service has it or not."""
+    """Return the key of a service name, whether or not a service with that name exists."""
     return _SERVICE, name
 
 
 def docker_name_key(name: str) -> Key:
-    """Return the key that a Docker secret's name shares with its other versions."""
+    """Return the key of a Docker secret's name without ``_vN``, which all its versions share."""
     return "name", _VERSION_SUFFIX.sub("", name.lower())
 
 
@@ -72,10 +76,12 @@ def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
 
 @dataclass(frozen=True, slots=True)
 class LinkedObjects:
-    """Linked objects, given by their keys, which include those of objects that were removed.
+    """A group of linked services, Docker secrets and configured secrets, given by their keys.
+
+    The keys may include those of objects that were removed.
 
     Attributes:
-        shared: The keys of further secrets of its services, whose other services are left out.
+        shared: The keys of secrets that the group includes without their other services.
     """
 
     keys: frozenset[Key]
@@ -97,7 +103,7 @@ class LinkedObjects:
 
     @property
     def shared_secrets(self) -> set[str]:
-        """Names of the secrets that have further services."""
+        """Names of the secrets that the group includes without their other services."""
         return _names(_SECRET, self.shared)
 
     @property
@@ -109,7 +115,7 @@ class LinkedObjects:
         """Return a view with only the group's services, tasks and Docker secrets."""
         ids, unclear = self.ids, swarm.unclear
         if self.shared_secrets:
-            # Their labels name the services that are left out, which must not seem to be removed.
+            # A shared secret's labels name services outside the group, which must not seem removed.
             unclear |= swarm.service_by_id.keys() - ids
         return replace(
             swarm,
@@ -126,14 +132,14 @@ def _names(kind: str, keys: Iterable[Key]) -> set[str]:
 
 
 class _Node(NamedTuple):
-    """The keys of one object.
+    """One object in the graph of links: a service, Docker secret or configured secret.
 
     Attributes:
-        keys: The first one is the object's own.
+        keys: The object's keys; the first identifies the object itself.
         is_managed: Whether it is a configured secret, or a Docker secret with a bridge's labels.
         services: For a secret: the keys of the services that it mentions.
         mounts: For a service: ids of the Docker secrets that its specs and tasks refer to.
-        needs: Those of the ``mounts`` that not only finished tasks refer to.
+        needs: The ``mounts`` that a spec or an unfinished task refers to.
     """
 
     keys: tuple[Key, ...]
@@ -149,7 +155,7 @@ class _Node(NamedTuple):
 
 
 class LinkIndex:
-    """An index of the links in a swarm, which follows it from one view to the next."""
+    """An index of which services and secrets are linked, updated with each view of the swarm."""
 
     def __init__(self) -> None:
         self._swarm = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
@@ -159,7 +165,7 @@ class LinkIndex:
         self._holders: dict[Key, list[_Node]] = {}
 
     def index_swarm(self, swarm: SwarmView) -> set[Key]:
-        """Index a view; return the keys of the objects that differ from the previous one."""
+        """Index a view; return the keys of the objects that changed since the previous view."""
         before = self._swarm
         changed: set[Key] = set()
         if swarm.secrets != before.secrets:
@@ -208,7 +214,8 @@ class LinkIndex:
         """Return all objects that are linked to any of the keys.
 
         Args:
-            at_rest: Asked about each secret of many services to which only a service leads.
+            at_rest: Called for each secret with ``MANY_SERVICES`` that is reached only through a
+                service. If it returns True, the secret's other services are left out.
         """
         followed: set[Key] = set()
         shared: set[Key] = set()
@@ -242,14 +249,17 @@ class LinkIndex:
         return LinkedObjects(frozenset(followed), frozenset(shared - followed))
 
     def _shared_keys(self, secret: Key, at_rest: AtRest | None, linking: set[Key]) -> set[Key]:
-        """Return the keys of a secret that links no services; none if it does link them.
+        """Return a secret's keys if a group may include the secret without its other services.
+
+        The result is empty if the group must include those services too.
 
         Args:
-            linking: The keys that are known to link their services, to which this call adds. All
-                secrets of one path have the same answer, and finding it takes a visit to each.
+            linking: A cache of the keys whose services must be included, to which this call adds.
+                All secrets of one Vault path have the same answer, and finding it takes a visit to
+                each.
         """
         if not self._concerns_a_bridge(secret):
-            return {secret}  # all services may share a certificate that no bridge has to do with
+            return {secret}  # all services may share a certificate that no bridge manages
         if at_rest is None or secret in linking:
             return set()
         keys, users = self._keys_linked_without_services(secret)
@@ -260,7 +270,10 @@ class LinkIndex:
         return set()
 
     def _keys_linked_without_services(self, secret: Key) -> tuple[set[Key], int]:
-        """Return the keys that are linked through no service, and the most services of one."""
+        """Return the keys that a secret reaches without passing through a service.
+
+        The second result is the largest number of services that any one of these keys has.
+        """
         keys: set[Key] = set()
         most_users = 0
         pending = [secret]
@@ -281,7 +294,10 @@ class LinkIndex:
         return LinkedObjects(frozenset(self._holders))
 
     def _concerns_a_bridge(self, secret_id: Key) -> bool:
-        """Return whether a managed object names a Docker secret, even one that was removed."""
+        """Return whether a Docker secret is managed, or a managed object shares one of its keys.
+
+        The Docker secret may have been removed.
+        """
         node = self._nodes.get(secret_id)
         if node and node.is_managed:
             return True
@@ -289,7 +305,7 @@ class LinkIndex:
         return any(holder.is_managed for key in keys for holder in self._holders.get(key, ()))
 
     def _put(self, own_key: Key, node: _Node | None) -> set[Key]:
-        """Replace an object's node, or remove it; return the keys that lead to both."""
+        """Replace or remove an object's node; return keys that lead to its old and new groups."""
         changed: set[Key] = {own_key}
         former = self._nodes.pop(own_key, None)
         if former:
@@ -315,7 +331,7 @@ def _dropped_secret_ids(former: _Node, node: _Node | None) -> set[str]:
 
 
 def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _Node:
-    """Return the node of a service, or of the tasks that a removed one has left."""
+    """Return the graph node of a service, or of the tasks that a removed service has left."""
     keys: list[Key] = [service_id, *(task.id for task in tasks if task.lost)]
     needs = set[str]().union(*(task.secret_ids for task in tasks if task.unfinished))
     if service:
@@ -349,7 +365,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
     for record in version.records.values():
         yield from record.baseline_ids
         yield from (reference["SecretID"] for reference in record.before)
-    # These lead to its hand-made Docker secrets once the entry is gone.
+    # These keys link its hand-made Docker secrets even after the secret leaves the configuration.
     yield from map(docker_name_key, listed_names(version))
     if version.adopted or version.file:
         yield from _keys_of_name(version.secret)

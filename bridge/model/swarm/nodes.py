@@ -52,7 +52,7 @@ class Node:
         return all(self._meets(constraint) is not False for constraint in constraints)
 
     def surely_accepts_task(self, constraints: Iterable[str]) -> bool:
-        """Return whether the node takes new tasks, and each constraint was found to hold."""
+        """Return whether the node takes new tasks, and is known to meet every constraint."""
         return not self.unavailable and all(map(self._meets, constraints))
 
     def _meets(self, constraint: str) -> bool | None:

@@ -1,7 +1,10 @@
 """Finds the services for which it is certain that Swarm cannot place a new task.
 
-This is no scheduler. It judges the nodes' availability and the constraints. On resources, ports
-and the like it takes Swarm's word, and only if the service has no task whose place could be freed.
+Say that `api` is constrained to one node, which is drained. No update of `api` can start a task.
+
+This module checks only the nodes' availability and the placement constraints. For resources, ports
+and the like it relies on the error of Swarm's scheduler, and only if the service has no placed task
+whose resources an update could free.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from bridge.model.swarm.service import Service, ServiceMode, Task
 
 UNAVAILABLE = "not available for new tasks"
 UNSATISFIED = "scheduling constraints not satisfied"
-"""The words of Swarm's scheduler for the two filters that are judged here."""
+"""The error texts of Swarm's scheduler for an unavailable node and for unmet constraints."""
 
 _MAX_NAMES_LISTED = 3
 
@@ -26,7 +29,8 @@ class Unschedulable:
     Attributes:
         why: The message, in the words of Swarm's scheduler.
         unplaced: Whether no task of the service is on a working node, so that an update stops none.
-        partly: Whether it is a global service whose tasks on other nodes could be replaced.
+        partly: Whether the service is global, and only its tasks on paused nodes cannot be
+            replaced.
         is_outdated: Whether Swarm no longer tries the waiting tasks, so there may be room by now.
     """
 
@@ -42,7 +46,7 @@ def why_unschedulable(
     """Return why a service's tasks cannot be replaced; None if they can, or if that is unknown.
 
     Args:
-        nodes: All nodes; none if any of them is unknown.
+        nodes: All nodes of the swarm; empty if any node is unknown.
     """
     if not service.desired_tasks or service.torn:
         return None
@@ -60,7 +64,10 @@ def why_unschedulable(
 
 
 def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> Unschedulable | None:
-    """Swarm skips a global service's paused nodes, so a rollout would leave two versions."""
+    """Return the finding for a global service with tasks on paused nodes; else None.
+
+    Swarm's update skips those nodes, so a rollout would leave two versions running.
+    """
     used = {task.node for task in tasks if task.running}
     paused = [node for node in nodes if node.id in used and node.unavailable == "paused"]
     return Unschedulable(why=_unavailable_message(paused), partly=True) if paused else None
@@ -78,7 +85,11 @@ def _reason_from_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
 def _reason_from_scheduler(
     service: Service, waiting: Sequence[Task], nodes: Sequence[Node]
 ) -> Unschedulable | None:
-    """Return the scheduler's error for a task of the present spec, unless the nodes refute it."""
+    """Return the error of Swarm's scheduler for a waiting task of the present spec.
+
+    The result is None without such an error, or if the nodes' present state shows that the error no
+    longer applies.
+    """
     refused = (t for t in waiting if t.unplaced and service.secret_ids <= t.secret_ids)
     latest = max(refused, key=lambda task: (task.created, task.seen), default=None)
     if latest is None or _is_refuted(latest.error, service, nodes):
@@ -89,7 +100,10 @@ def _reason_from_scheduler(
 
 
 def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
-    """Return whether a node is known to pass each filter that the scheduler's error names."""
+    """Return whether the scheduler's error is outdated, since a node is known to accept the task.
+
+    Only errors about availability and constraints can be checked.
+    """
     if service.constraints is None:
         return False
     if not all(UNAVAILABLE in cause or UNSATISFIED in cause for cause in error.split(";")):
@@ -99,9 +113,10 @@ def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
 
 
 def _is_abandoned(task: Task, service: Service) -> bool:
-    """Return whether the scheduler has stopped trying a waiting task, whose error then stays.
+    """Return whether Swarm's scheduler has stopped retrying a waiting task.
 
-    It does so once the service is written again, even by a deploy that changes nothing.
+    The scheduler stops once the service is written again, even by a deploy that changes nothing.
+    The task then keeps its last error.
     """
     if task.node:
         return False  # a global service's task is tried on its node for ever

@@ -1,16 +1,20 @@
-"""The rule of ``guess_workers: false`` for a service without a ``kind``, health check or port.
+"""Decides, under ``guess_workers: false``, whether a service's exits with 0 are failures.
 
-Such a service is a server, exactly as with ``kind: server``: an exit with 0 is a failure. It is *of
-unknown kind* only if one of these holds:
+Say that `report` exits with 0 every minute, both on `db_v1` and after the rollout of `db_v2`. It
+may be a timer, or a server that cannot log in, so its exits say nothing about `db_v2`.
+
+The rule covers the services without a ``kind``, health check or port. They count as servers,
+exactly as with ``kind: server``: an exit with 0 is a failure. A service is *of unknown kind* only
+if one of these holds:
 
 1. A slot had two exits with 0 in a row on the former version, each within ten minutes of its start.
 2. Its restart delay is ten minutes or more, and a task has exited with 0.
-3. It was of unknown kind, and nothing has settled that. A new version does not.
+3. It was of unknown kind, and nothing has shown its kind since. A new version changes nothing.
 
-It may then be a worker, or a server whose password is refused. So its exits neither fail a version
-nor confirm one. Without that long delay, a task that stays up for ten minutes settles the matter.
-So does a ``kind``: see ``decide/rollout/confirmation.py``, which also writes the label that
-remembers the doubt.
+The service may then be a worker, or a server whose password is refused. So its exits neither fail
+nor confirm a version. It is a server again once a task stays up for ten minutes, unless case 2
+applies. A configured ``kind`` also ends the doubt: see ``decide/rollout/confirmation.py``, which
+writes the label that records which services are of unknown kind.
 """
 
 from __future__ import annotations
@@ -27,7 +31,7 @@ def has_no_sign_of_its_kind(service: Service, swarm: SwarmView) -> bool:
     """Return whether neither the configuration nor the spec says what a service's exits mean."""
     if service.configured_kind is not None or service.is_job or service.looks_like_server:
         return False
-    # One that Swarm does not restart may be a finished migration, which an update would run again.
+    # A completed service may be a finished migration, which an update would run again.
     return not service.completed or _was_up_until_its_rollout(service, swarm)
 
 
@@ -59,14 +63,15 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
 
     running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
     up_since = min((task.seen for task in running), default=inf)
-    # An old task on its open connections says nothing about a neighbour that keeps exiting.
+    # An old task may live on open connections, so another slot's exits restart the ten minutes.
     return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
 
 
 def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
-    """Return when a slot last had its second quick exit in a row on the present secrets.
+    """Return when a slot last had a repeated quick exit with 0 on the service's present secrets.
 
-    The result is 0 if it had none, or if a task has lasted for ten minutes since.
+    The result is 0 if no two quick exits followed each other, or if a task has lasted for ten
+    minutes since.
     """
     runs = {run.task.id: run.seconds for run in slot.runs(service.restart_delay)}
     exited_at, in_a_row = 0.0, 0
@@ -86,7 +91,12 @@ def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
 
 
 def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
-    """Return whether exits on the present secrets show the service's habit, and not a typo."""
+    """Return whether exits on the present secrets can be taken as the service's normal behaviour.
+
+    They cannot if a new, wrong value may cause them: a version in the spec is quarantined or being
+    rolled out, or the service was a server at its latest rollout. That last case does not count
+    with ``is_leaving``, when the next rollout is about to begin.
+    """
     for version in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
         if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
             return False
@@ -96,7 +106,10 @@ def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) 
 
 
 def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
-    """Return whether labels remember a doubt, since deploys and scaling erase the task history."""
+    """Return whether the versions' labels record that a service was of unknown kind.
+
+    The task history is not enough, since deploys and scaling erase it.
+    """
     record = swarm.latest_record(service)
     if record and record.run and not record.is_closed:
         return True  # it was of unknown kind when this rollout began

@@ -1,4 +1,4 @@
-"""Tells the tasks that ended with their machine from those whose process exited with 255.
+"""Distinguishes tasks that were lost in a reboot from tasks whose process exited with 255.
 
 An engine that starts after a power cut reports each container that it has lost with exit code 255.
 PHP has that code after a fatal error, and the two tasks look alike. The node does not help: Swarm
@@ -11,10 +11,10 @@ lost with its machine if
 2. no other task of its node has survived it, and at that time the node either connected again or
    lost a task that had been up for long on other secrets.
 
-Each sign excuses only the tasks of one moment, so a crash loop outlasts it.
+Each sign applies only to the tasks that ended at that moment, so a crash loop is still detected.
 
-A reboot that leaves no sign counts as one crash. That takes a node without any other task, which is
-back before Swarm marks it as down.
+A reboot that leaves no sign counts as one crash. That happens only if the node has no other task,
+and is back before Swarm marks it as down.
 """
 
 from __future__ import annotations
@@ -33,25 +33,25 @@ _LOSS_NOTICED_WITHIN = 3.0
 """Seconds within which a node notices that its running containers are lost."""
 
 _STOPPED_WITHIN = 10.0
-"""Seconds within which it also reports those that it was to stop."""
+"""Seconds within which a rebooted node reports the lost containers that it was stopping."""
 
 _REPLACED_BEFORE = 10.0
-"""Seconds by which the successor of a crashed task never precedes the report of the crash."""
+"""Seconds of overlap with its successor beyond which a task cannot simply have crashed."""
 
 _REPORTED_WITHIN = 30.0
 """Seconds within which a node that connects reports all its tasks."""
 
 _LONGER_THAN_CRASH_LOOP = 60.0
-"""Seconds that no task of a crash loop lasts."""
+"""A lifetime in seconds that no task of a crash loop reaches."""
 
 
 def may_be_rebooted(task: Task) -> bool:
-    """Return whether a task ended in the way that the tasks of a lost machine do."""
+    """Return whether a task failed with exit code 255, as tasks do that were lost in a reboot."""
     return task.error == _LOST_CONTAINER
 
 
 def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
-    """Return the ids of the tasks that ended with their machine.
+    """Return the ids of the tasks that ended because their machine lost power or crashed.
 
     Args:
         tasks: All tasks of the swarm.
@@ -88,9 +88,10 @@ def _was_rebooted(task: Task, successors: Mapping[str, Task], neighbours: Sequen
 
 
 def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
-    """Return whether a task that had ended earlier was reported again when this one ended.
+    """Return whether ``other`` shows that the node reconnected when ``task`` ended.
 
-    A node that connects reports all its tasks, and the swarm leader rewrites them.
+    A node that connects reports all its tasks, and the swarm leader rewrites them. So the sign is
+    that ``other`` had ended earlier, but was written again at about ``ended_at``.
     """
     if other.live or other.written < task.created:
         return False
@@ -100,7 +101,11 @@ def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
 
 
 def _was_lost_together(other: Task, task: Task) -> bool:
-    """Return whether a task that was long up on other secrets was lost at the same time."""
+    """Return whether ``other`` ended with exit code 255 at the same time as ``task``.
+
+    ``other`` counts only if it had different secrets and had been up for a minute, so that the two
+    tasks are unlikely to share a crash.
+    """
     if other.secret_ids == task.secret_ids:
         return False
     if may_be_rebooted(other):

@@ -1,8 +1,11 @@
 """Recognises a release whose tasks fail, while tasks of the former release still run.
 
-A release is any change of the task template but the bridge's own. Swarm pauses such an update, and
-any write of the service resumes it: that stops another healthy task, and replaces the previous
-spec, which `docker service rollback` needs.
+Say that somebody deploys a broken image to `api`. Its first new task fails, and Swarm pauses the
+update while the other tasks still run the old image.
+
+A release is any change of the task template that the bridge did not make. Any write of the service
+resumes its paused update. That stops another healthy task, and replaces the previous spec, which
+`docker service rollback` needs.
 """
 
 from __future__ import annotations
@@ -17,20 +20,21 @@ from bridge.model.swarm.task_history import FAILURE_OUTCOMES, Slot, TaskHistory,
 from bridge.model.swarm.view import SwarmView
 
 _BEYOND_MONITOR = 5.0
-"""Seconds by which a task must outlast ``monitor``, within which its predecessor has failed."""
+"""Seconds beyond ``monitor`` that a task must run before a failed release counts as working."""
 
 _NO_FAULT = (TaskOutcome.REPLACED, TaskOutcome.LOST)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class FailedRelease:
-    """A release that has not stayed up.
+    """An update of a service, not made by the bridge, whose new tasks have not stayed up.
 
     Attributes:
         former: The running tasks of earlier releases.
         has_failures: Whether a task shows a failure. Otherwise only Swarm's pause does.
-        recovered_at: When its tasks will have stayed up after all; infinite unless all are running.
-        is_restart: Whether only ``--force`` tells its tasks from the former ones.
+        recovered_at: When the new tasks will count as having stayed up; infinite unless all are
+            running.
+        is_restart: Whether the new tasks differ from the former ones only by ``--force``.
     """
 
     former: tuple[Task, ...]
@@ -40,7 +44,7 @@ class FailedRelease:
 
 
 def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRelease | None:
-    """Return a service's failed release; None if it works, or no former task is left to lose."""
+    """Return a service's failed release; None if it works, or no earlier release's task runs."""
     history = swarm.history_of(service)
     newest = _newest_task(history)
     if newest is None or service.runs_to_completion:
@@ -69,7 +73,10 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
 
 
 def _newest_task(history: TaskHistory) -> Task | None:
-    """Return a task of the present spec, which the engine shows in another form than a task's."""
+    """Return the newest task, as a sample of the present spec; None without one.
+
+    Tasks cannot be compared with the service's spec itself, which the engine shows in another form.
+    """
     tasks = history.tasks
     if history.service.update not in PAUSED:
         # The rollback of a `start-first` update creates no task, and only stops the release's.
@@ -80,7 +87,7 @@ def _newest_task(history: TaskHistory) -> Task | None:
 def _task_ids_of_same_update(
     newest: Task, history: TaskHistory, version_ids: Container[str]
 ) -> set[str]:
-    """Return the tasks that neither a release nor ``--force`` separates from the newest one."""
+    """Return the ids of the tasks with the newest task's release and ``--force`` counter."""
     alike = (task for task in history.tasks if _is_same_release(task, newest, version_ids))
     return {task.id for task in alike if task.force_counter == newest.force_counter}
 
@@ -96,7 +103,7 @@ def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bo
 def _slots_reached(
     history: TaskHistory, task_ids: Container[str]
 ) -> Iterator[tuple[Task, list[TaskOutcome]]]:
-    """Yield a release's latest task in each of its slots, with its outcomes there."""
+    """Yield, for each slot that a release has reached, its latest task and its tasks' outcomes."""
     for slot in history.slots:
         tasks, outcomes = _tasks_and_outcomes(slot, task_ids)
         if not tasks:
@@ -112,7 +119,7 @@ def _slots_reached(
 def _tasks_and_outcomes(
     slot: Slot, task_ids: Container[str]
 ) -> tuple[list[Task], list[TaskOutcome]]:
-    """Return some tasks of a slot, and the outcomes of those that ended by themselves."""
+    """Return a slot's tasks with these ids, and the outcomes of those that ended by themselves."""
     tasks = []
     outcomes = []
     for task, outcome in zip(slot.tasks, slot.outcomes, strict=True):

@@ -29,7 +29,8 @@ class Reference:
         file_name: The engine's ``File.Name``, spelled as in the Spec.
         uid, gid: Owner of the file, as digits.
         mode: Permission bits of the file.
-        file: The entry of the secret's ``files`` that it refers to; empty without ``files``.
+        file: The entry of the secret's ``files`` that the Docker secret holds; empty without
+            ``files``.
         docker_id: The Docker secret's id, if it differs from ``secret_id``.
     """
 
@@ -44,7 +45,7 @@ class Reference:
 
     @property
     def target(self) -> str:
-        """The file name in its short form."""
+        """The file name in the container, without a leading ``/run/secrets/``."""
         return short_target(self.file_name)
 
     @classmethod
@@ -77,7 +78,7 @@ STACK_LABEL = "com.docker.stack.namespace"
 """The label in which `docker stack deploy` records a service's stack."""
 
 CRONJOB_LABEL = "swarm.cronjob.enable"
-"""Label of a service that swarm-cronjob starts. That sets the replicas for each run."""
+"""Label of a service that swarm-cronjob starts. That tool sets the replicas for each run."""
 
 GUARD_LABEL = "vault-bridge-guard"
 """Label of a service that runs the guard. No guard updates such a service."""
@@ -105,10 +106,7 @@ def targets_conflict(target: str, other: str) -> bool:
 
 
 class ServiceMode(StrEnum):
-    """The mode of a Swarm service: how many tasks the orchestrator runs, and for how long.
-
-    Unrelated to ``sources.kind.Kind``, a kind of source, and to the ``ServiceMode`` of a metric.
-    """
+    """The mode of a Swarm service: how many tasks the orchestrator runs, and for how long."""
 
     REPLICATED = "replicated"
     GLOBAL = "global"
@@ -136,7 +134,7 @@ UNFINISHED = UPDATE_IN_PROGRESS | PAUSED
 
 
 class PresumedKind(StrEnum):
-    """The results of the rule in ``presumed_kind.py``."""
+    """The kind that ``guess_workers: false`` assumes for a service: see ``presumed_kind.py``."""
 
     SERVER = "server"
     UNKNOWN = "unknown"
@@ -167,7 +165,7 @@ class Service:
             ``template_hash_ignoring_force``.
         forced_template_hash: That hash with the counter of ``--force``, as releases up to 0.6.0
             store it.
-        woken: The value of its ``WOKEN`` label; empty if its updater was never woken.
+        woken: The value of its ``WOKEN`` label; empty if the bridge never wrote that label.
         written: When the swarm leader last wrote the service, by the leader's clock; 0 if unknown.
         torn: Whether the read is inconsistent: the service changed while the swarm was read, so its
             tasks prove nothing.
@@ -176,22 +174,23 @@ class Service:
         asks: The values of the labels by which it requests secrets, by secret name.
         may_complete: Whether it may be a job: Swarm restarts its tasks only ``on-failure``, and
             neither a health check nor a published port marks it as a server.
-        completed: Whether all its tasks have exited with 0, as those of a migration do, and those
-            of a server that the engine has stopped.
+        completed: Whether all its tasks have exited with 0. That is true of a finished migration,
+            but also of a server that the engine has stopped.
         restart_delay: Seconds before a task that exited is replaced (``RestartPolicy.Delay``).
         always_restarts: Whether its tasks are replaced after exit code 0 too (condition ``any``).
         looks_like_server: Whether a health check or a published port marks it as a server.
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
-        start_period: The seconds that it needs in addition for a task that never was.
-        probe_interval: The seconds before that check's first probe, and between two.
+        start_period: The seconds that the health check needs in addition to stop a task that was
+            never healthy.
+        probe_interval: The seconds before the health check's first probe, and between two probes.
         presumed_kind: Its kind by the rule of ``guess_workers: false``; None where that does not
             apply.
         parallelism: How many tasks an update replaces at once; 0 for all.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
         was_ever_forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
-        last_write_forced: Whether its latest write was such an update.
+        last_write_forced: Whether its latest write was an update with ``--force``.
         started_by_cronjob: Whether swarm-cronjob starts it.
         created: When it was created, by the swarm leader's clock; 0 if unknown.
         last_write_scaled: Whether its latest write changed its count.
@@ -199,7 +198,8 @@ class Service:
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
         seems_vault: Whether it looks like a Vault or OpenBao server.
         constraints: Its placement constraints; None if a guard may be hiding some.
-        previous_as_named: ``previous`` before ``by_version`` mapped it; empty if it has not.
+        previous_as_named: ``previous`` before ``with_version_ids`` mapped it to version ids; empty
+            if it was not mapped.
     """
 
     id: str
@@ -250,7 +250,10 @@ class Service:
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
 
     def matches_template_hash(self, stored: str) -> bool:
-        """Return whether there was no release since a label has stored a template hash."""
+        """Return whether the task template, secrets aside, is unchanged since a hash was stored.
+
+        An empty hash matches every template.
+        """
         return stored in ("", self.frame, self.forced_template_hash)
 
     @cached_property
@@ -323,16 +326,20 @@ class Service:
 
     @property
     def is_server(self) -> bool:
-        """Whether each exit is a failure, by its ``kind`` or by ``guess_workers: false``."""
+        """Whether it is a server, by its ``kind`` or by ``guess_workers: false``.
+
+        Each exit of a server's task is a failure, even with exit code 0.
+        """
         return (
             self.configured_kind == ServiceKind.SERVER or self.presumed_kind == PresumedKind.SERVER
         )
 
     @property
     def runs_to_completion(self) -> bool:
-        """Whether its tasks stay finished: it is a job, or looks like one.
+        """Whether the service is a job, or looks like one because all its tasks have exited with 0.
 
-        That may hold an update. Only ``is_job`` may scale it, or let its tasks prove a version.
+        That is enough to hold an update. But the bridge scales a service, or lets its finished
+        tasks prove a version, only if ``is_job`` is true.
         """
         return self.is_job or self.completed
 
@@ -340,9 +347,10 @@ class Service:
 
     @property
     def may_be_a_server(self) -> bool:
-        """Whether only ``restart: none`` makes it a job, although it has a health check or a port.
+        """Whether the service has a health check or port, and neither mode nor ``kind`` says job.
 
-        The engine stops an unhealthy task, and one that then exits with 0 looks finished.
+        Such a service may be a server even with ``restart: none``. The engine stops an unhealthy
+        task, and if the task then exits with 0, it looks like a finished job.
         """
         return (
             self.looks_like_server
@@ -352,7 +360,11 @@ class Service:
 
     @property
     def is_scaled_up_for_each_run(self) -> bool:
-        """Whether whatever starts this job also sets its count, which ``--force`` does not."""
+        """Whether whatever starts this job also sets its replica count, which undoes a scale to 0.
+
+        swarm-cronjob does so for a replicated service. A stack deploy does too, but ``--force``
+        does not, so a stack's job counts only if it was never updated with ``--force``.
+        """
         if self.started_by_cronjob and self.kind == ServiceMode.REPLICATED:
             return True
         return bool(self.stack) and not self.was_ever_forced
@@ -364,12 +376,15 @@ class Service:
 
     @property
     def is_scalable(self) -> bool:
-        """Whether it can be scaled, unlike a global service or job."""
+        """Whether its mode is ``replicated`` or ``replicated-job``, so that it can be scaled."""
         return self.kind == ServiceMode.REPLICATED or self.replicated_job
 
     @property
     def update_would_rerun(self) -> bool:
-        """Whether an update would run such tasks again. It starts none at a count of 0."""
+        """Whether the service is or looks like a job, and an update would run it again.
+
+        An update starts no task of a service that is scaled to 0.
+        """
         return self.runs_to_completion and (self.desired_tasks > 0 or not self.is_scalable)
 
     reruns = update_would_rerun  # released name
@@ -422,7 +437,8 @@ class Task:
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
         release: Fingerprint of its copy of the Spec, see ``release_hash_ignoring_force``.
-        force_counter: That Spec's count of ``--force``. Guards up to 0.6.0 hide it in ``release``.
+        force_counter: The ``--force`` counter in its copy of the Spec. Behind guards up to 0.6.0,
+            the counter is part of ``release`` instead.
     """
 
     id: str
@@ -446,7 +462,7 @@ class Task:
 
     @property
     def slot_key(self) -> tuple[int, str]:
-        """The position that a replacement inherits: the slot, or the node for a global service."""
+        """The key that the task shares with its replacement: its slot, or its node if global."""
         return self.slot, "" if self.slot else self.node
 
     place = slot_key  # released name
@@ -475,14 +491,14 @@ class Task:
 
     @property
     def is_stranded_on_lost_node(self) -> bool:
-        """Whether the task should stop, but its node is lost and will never report that."""
+        """Whether the task should stop, but its node is lost and will never report the stop."""
         return self.should_stop and self.lost
 
     ghost = is_stranded_on_lost_node  # released name
 
     @property
     def was_stopped_externally(self) -> bool:
-        """Whether the task was stopped from outside, regardless of its process.
+        """Whether the task was stopped from outside, through no fault of its process.
 
         - ``shutdown``: it was told to stop, for example because its node is drained.
         - ``orphaned``: its node was removed from the swarm.
@@ -512,9 +528,9 @@ class Task:
 
     @property
     def was_unhealthy(self) -> bool:
-        """Whether the engine says that it stopped the task for its health check.
+        """Whether the engine reports that it stopped the task for failing its health check.
 
-        It does not say so if the process then exited with 0.
+        The engine does not report this if the process then exited with 0.
         """
         return self.error.endswith(_UNHEALTHY)
 

@@ -11,7 +11,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def with_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
-    """Return the view with each service's ``declared``, ``presumed`` and ``scales_to_zero``."""
+    """Return the view with the configuration's settings for kinds and jobs set on each service.
+
+    The main fields are ``configured_kind``, ``presumed_kind`` and ``scales_to_zero``.
+    """
     if rollout.guesses_workers and not (rollout.services or rollout.scales_finished_jobs):
         return view
     services = tuple(_with_kind(service, rollout, view) for service in view.services)

@@ -1,4 +1,4 @@
-"""Orders tasks by the slot in which one succeeds another."""
+"""Groups tasks by slot, in the order in which they replaced each other."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from bridge.model.swarm.service import Task
 def slots_with(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
     """Return the tasks of each slot that has one of the wanted tasks, oldest first.
 
-    Few slots have a task that failed, so the others are not sorted.
+    Callers want only the few slots with a failed or exited task, so the other slots are not sorted.
     """
     slots: dict[tuple[str, tuple[int, str]], list[Task]] = {}
     for task in wanted:

@@ -103,7 +103,7 @@ def spec_with_swaps(spec: Mapping[str, Any], swaps: Iterable[Swap]) -> dict[str,
 
 
 def scaled_to_zero(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy of a replicated service's or job's Spec, with which no task is started."""
+    """Return a copy of a replicated service's or job's Spec with its count set to 0."""
     mode = spec["Mode"]
     if "ReplicatedJob" in mode:
         # This is the count that ``docker service scale`` raises again.
@@ -116,8 +116,8 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
     """Return a service's references after a swap.
 
     Each replaced reference keeps its file and its position, since a change of order restarts tasks.
-    New references go before them: the engine gives all files of one Docker secret the owner and
-    mode of its last reference, so those stay unchanged.
+    New references go before the replaced ones. The engine gives all files of one Docker secret the
+    owner and mode of its last reference, so the existing files keep their owner and mode.
     """
     references = list(references)
     if swap.restore is not None:
@@ -139,9 +139,10 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
 def _restored(
     references: list[RawReference], replaces: frozenset[str], before: tuple[RawReference, ...]
 ) -> list[RawReference]:
-    """Return the references with the baseline restored, each at its successor's position.
+    """Return the references with those in ``before`` put back in place of the replaced ones.
 
-    The engine keeps healthy tasks that still run the former spec only if the order is the same too.
+    The order matters: the engine keeps healthy tasks of the former spec only if the restored
+    references are in their former order.
     """
     replaced = [ref for ref in references if ref["SecretID"] in replaces]
     remaining = list(before)
@@ -173,7 +174,7 @@ def _moved_reference(ref: RawReference, swap: Swap) -> RawReference:
 
 
 def edited_file(file: RawReference, wanted: FileFields) -> dict[str, Any]:
-    """Return a reference's ``File`` with the fields that are configured."""
+    """Return a reference's ``File`` with the configured target, owner and mode applied."""
     edited = dict(file)
     # Keep another spelling of the same target, since even a no-op rename restarts tasks.
     if wanted.target is not None and short_target(file["Name"]) != wanted.target:
@@ -198,7 +199,10 @@ def _new_reference(wanted: FileFields, swap: Swap) -> RawReference:
 
 
 def parallelism_of(update_config: RawReference) -> int:
-    """Return how many tasks an update replaces at once; 0 for all, as the engine omits that."""
+    """Return how many tasks an update replaces at once; 0 means all.
+
+    The engine omits ``Parallelism`` if it is 0. Without any ``UpdateConfig``, the default is 1.
+    """
     return int(update_config.get("Parallelism") or 0) if update_config else 1
 
 

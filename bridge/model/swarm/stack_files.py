@@ -1,6 +1,7 @@
-"""Explains what a stack's ``file:`` does to a Docker secret that the bridge is to own.
+"""Advice for adopting a Docker secret that a stack file defines with ``file:``.
 
-A deploy of such a file replaces all labels of the Docker secret, and fails if its content differs.
+Each deploy of that stack file replaces all labels of the Docker secret, and fails if the content
+differs.
 """
 
 from __future__ import annotations
@@ -18,14 +19,15 @@ DEPLOY_ERROR = '"only updates to Labels are allowed"'
 
 
 def make_external_advice(docker_name: str) -> str:
-    """Return the edit after which a stack's file refers to a Docker secret without writing it."""
+    """Return the advice to change a stack file's secret from ``file:`` to ``external: true``."""
     return f"replace its `file:` with `external: true` and `name: {docker_name}`"
 
 
 def file_warning(docker_secret: DockerSecret) -> str | None:
-    """Return why an adoption may not last, with the edit; None if no stack made the secret.
+    """Return a warning that a stack deploy may undo a Docker secret's adoption, with the remedy.
 
-    The swarm does not keep a stack's file, so the edit may have been made already.
+    The result is None if no stack created the Docker secret. The swarm does not keep a stack's
+    file, so the user may have applied the remedy already.
     """
     stack = docker_secret.labels.get(STACK_LABEL)
     if not stack:

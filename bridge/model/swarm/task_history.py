@@ -1,13 +1,17 @@
-"""The task history of a service, which answers how the service is doing.
+"""Reads from a service's past and present tasks whether it is failing, and why.
 
-Each ended task has one outcome. The questions differ in the outcomes that they count: only a crash
-is evidence against a version, but any failure is a reason not to report success.
+Say that a task of `api` crashes on `db_v2`, and its replacement crashes a minute later. A third
+task is running now, so `api` looks healthy. But two failures in one slot within ten minutes count
+as a loop.
 
-Between two crashes a service looks healthy, so two failures in one slot within ten minutes count as
-a loop. Swarm keeps few tasks, so a young task without a predecessor may hide one, unless an update
-or a new replica count explains it. The bridge does not read Swarm's task history limit for this,
-because the guard hides it. Reporting a loop, delaying success and blaming a version need different
-evidence, so each has its own predicate.
+Each ended task has one ``TaskOutcome``. The predicates differ in the outcomes that they count: only
+a crash is evidence against a version, but any failure is a reason not to report success. Reporting
+a loop, delaying success and blaming a version need different evidence, so each has its own
+predicate.
+
+Swarm keeps few tasks, so a young task without a predecessor may hide a loop, unless an update or a
+new replica count explains why that task was created. The bridge does not read Swarm's task history
+limit for this, because the guard hides it.
 """
 
 from __future__ import annotations
@@ -30,7 +34,10 @@ _CREATED_WITHIN = 5.0
 """Seconds after a change of a service within which the orchestrator creates its tasks."""
 
 _JUST_STARTED_SECONDS = 3.0
-"""Seconds of a start that may be lost, since a short restart delay leaves no other moment."""
+"""Seconds for which an update may still interrupt a task that is starting.
+
+With a short restart delay, a failing service would otherwise never be between two attempts.
+"""
 
 
 class TaskOutcome(StrEnum):
@@ -49,7 +56,7 @@ FAILED_RUN_OUTCOMES = frozenset((TaskOutcome.CRASHED, TaskOutcome.KEEPS_EXITING)
 """The outcomes of a process that started, and did not stay up as expected."""
 
 FAILURE_OUTCOMES = FAILED_RUN_OUTCOMES | {TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN}
-"""The outcomes that leave a doubt about the service."""
+"""The outcomes that count as a failure of the service, even if no version is to blame."""
 
 CRASH_OUTCOMES = frozenset((TaskOutcome.CRASHED,))
 """The outcomes that are evidence against a version."""
@@ -58,13 +65,14 @@ EXIT_OUTCOMES = FAILED_RUN_OUTCOMES | {TaskOutcome.COMPLETED}
 """The outcomes of a process that started, and exited without being stopped."""
 
 _TRUNCATED_CRASH_HISTORIES = ((None,), (TaskOutcome.CRASHED, None))
-"""All that a task history of 0 or 1, and one of 2, shows of a crash loop."""
+"""A slot's outcomes in a crash loop, if Swarm's task history limit is 0 or 1, and if it is 2."""
 
 
 class ExitExpectation(Enum):
-    """The knowledge of a service's kind, which gives exit code 0 its meaning.
+    """Whether a service's tasks are expected to exit with 0, and how the bridge knows.
 
-    The engine stops an unhealthy task with SIGTERM. If that exits with 0, Swarm shows no error.
+    For a server, an exit with 0 may be a failure. The engine stops an unhealthy task with SIGTERM,
+    and if the task then exits with 0, Swarm shows no error.
     """
 
     EXITS = auto()  # a job or a worker, or nothing is known
@@ -74,7 +82,7 @@ class ExitExpectation(Enum):
 
     @classmethod
     def of(cls, service: Service, record: RollRecord | None) -> ExitExpectation:
-        """Return what is expected of a service, given the record of its latest rollout."""
+        """Return whether a service is expected to exit, given the record of its latest rollout."""
         if service.runs_to_completion or service.configured_kind == ServiceKind.WORKER:
             return cls.EXITS
         if service.is_server:
@@ -82,7 +90,7 @@ class ExitExpectation(Enum):
         if service.presumed_kind or (record and record.run):
             return cls.EXITS
         if record and not record.done and 2 * service.unhealthy_after > RECENT_FAILURE_SECONDS:
-            return cls.SERVER_BY_KIND  # its check is so slow that even a long run may be a stop
+            return cls.SERVER_BY_KIND  # a slow health check may have ended even a long run
         if service.looks_like_server:
             return cls.SERVER_BY_SPEC
         return cls.SERVER_BY_GUESS if record and record.uptime else cls.EXITS
@@ -115,7 +123,7 @@ def outcome_of(task: Task, expected: ExitExpectation = ExitExpectation.EXITS) ->
 
 @dataclass(frozen=True, slots=True)
 class CleanRun:
-    """A task that exited with 0.
+    """A task that exited with 0, and how long it ran.
 
     Attributes:
         seconds: For how long it ran, including the start of its container.
@@ -142,7 +150,7 @@ class Slot:
 
     @classmethod
     def of(cls, tasks: Iterable[Task], expected: ExitExpectation = ExitExpectation.EXITS) -> Slot:
-        """Return the slot of some tasks, in any order."""
+        """Build a slot from its tasks, which may be given in any order."""
         ordered = tuple(sorted(tasks, key=attrgetter("created")))
         outcomes = [outcome_of(task, expected) for task in ordered]
         if expected == ExitExpectation.SERVER_BY_GUESS:
@@ -174,7 +182,11 @@ class Slot:
         return sorted(matching, key=attrgetter("seen"))
 
     def has_unrecovered_failure(self, steady_after: float) -> bool:
-        """Return whether a task has failed, and none may have stayed up or ended well since."""
+        """Return whether a task has failed, and the slot shows no sign of recovery since.
+
+        Signs of recovery are a running task, a later run that completed, or a task that lasted for
+        more than ``steady_after`` seconds before it was replaced or lost.
+        """
         failures = self.tasks_with_outcome(FAILED_RUN_OUTCOMES)
         if not failures:
             return False
@@ -188,14 +200,15 @@ class Slot:
         return True
 
     def last_created_without(self, secret_ids: frozenset[str]) -> float:
-        """Return when the latest task that lacks any of some secrets was created; 0 without one."""
+        """Return when the slot last got a task that lacks one of these secrets; 0 if never."""
         return max((t.created for t in self.tasks if not secret_ids <= t.secret_ids), default=0.0)
 
     def without_reverted_updates(self) -> Slot:
-        """Return the slot without the tasks of updates that came and went during a run.
+        """Return the slot without the tasks of updates that were rolled back during a task's run.
 
-        With ``start-first``, a task that fails before it runs leaves the old one alone. After the
-        rollback that one runs to its end, or only begins if it was waiting for its restart delay.
+        With ``start-first``, a new task that fails before it runs does not stop the old task. After
+        the rollback the old task runs to its end, or only begins if it was waiting for its restart
+        delay.
         """
         outlived: set[str] = set()
         for position, task in enumerate(self.tasks):
@@ -210,7 +223,10 @@ class Slot:
         return Slot(tuple(self.tasks[i] for i in kept), tuple(self.outcomes[i] for i in kept))
 
     def runs(self, restart_delay: float) -> list[CleanRun]:
-        """Return the runs, oldest first, without those on nodes that are down."""
+        """Return the tasks that exited with 0, with their durations, oldest first.
+
+        Tasks on nodes that are down are left out.
+        """
         if EXIT_OUTCOMES.isdisjoint(self.outcomes):
             return []
         tasks = [task for task in self.without_reverted_updates().tasks if not task.lost]
@@ -222,7 +238,11 @@ class Slot:
 
 
 def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Task]:
-    """Return the tasks between a run and its restart; none if any is a run too, or came later."""
+    """Return the tasks that a rolled-back update created while ``task`` was running.
+
+    They are the ``later`` tasks up to the next one with the spec of ``task``. The result is empty
+    if any of them exited with 0, or was created after ``task`` had exited.
+    """
     # A node's clock may be ahead, and a node that reconnects rewrites its ended tasks.
     exited_at = min(task.seen, task.written)
     for position, other in enumerate(later):
@@ -234,10 +254,11 @@ def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Tas
 
 
 def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> CleanRun:
-    """Measure a run between its neighbours in the slot, since Swarm keeps no time of the start.
+    """Estimate how long a task ran, from the tasks before and after it in its slot.
 
-    Swarm creates a task when its predecessor ends, even one that could not start, and starts it
-    after the restart delay. One that an update creates waits only for its predecessor to stop.
+    Swarm does not record when a task started. It creates a task when the predecessor ends, even a
+    predecessor that could not start, and starts the task after the restart delay. A task that an
+    update creates waits only for its predecessor to stop.
     """
     # ``written`` alone would not date the exit: a node that reconnects rewrites its ended tasks.
     exited_at = min(task.written, after.created if after else task.seen)
@@ -268,7 +289,10 @@ class FailureLoop:
 
 @dataclass(frozen=True, slots=True)
 class TaskHistory:
-    """The slots of one service. ``SwarmView.history_of`` derives them once for each read."""
+    """The tasks that Swarm still lists for one service, grouped by slot and with their outcomes.
+
+    ``SwarmView.history_of`` builds this once for each read of the swarm.
+    """
 
     service: Service
     slots: tuple[Slot, ...]
@@ -278,7 +302,7 @@ class TaskHistory:
     def of(
         cls, service: Service, tasks: Iterable[Task], record: RollRecord | None = None
     ) -> TaskHistory:
-        """Return the history that a service's tasks show; ``record`` is of its latest rollout."""
+        """Build a service's history from its tasks and the record of its latest rollout."""
         expected = ExitExpectation.of(service, record)
         tasks_by_slot: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
         for task in tasks:
@@ -302,17 +326,18 @@ class TaskHistory:
         after: float = float("-inf"),
         having: Collection[str] = (),
     ) -> Iterator[Task]:
-        """Yield ``Slot.tasks_with_outcome`` for all slots."""
+        """Yield the tasks of all slots with one of the outcomes: see the method of ``Slot``."""
         for slot in self.slots:
             yield from slot.tasks_with_outcome(outcomes, after=after, having=having)
 
     # --- is the service healthy? -----------------------------------------------------------------
 
     def failure_loop_to_report(self, now: float) -> FailureLoop | None:
-        """Return the loop in which the present spec's tasks fail; None without one.
+        """Return the repeated failures of tasks on the present spec; None if there is no loop.
 
         Between two crashes a service looks healthy. A loop is two failures in one slot since the
-        latest update. One failure of every replica, as when a database restarts, is none.
+        latest update, within ``RECENT_FAILURE_SECONDS``. A single failure of every replica, as when
+        a database restarts, is not a loop.
         """
         service = self.service
         if not service.desired_tasks:
@@ -338,9 +363,11 @@ class TaskHistory:
         )
 
     def suspected_crash_loop(self, now: float) -> FailureLoop | None:
-        """Return a loop that a task history of 2 hides; it may be reported, but proves nothing.
+        """Return a crash loop that a task history limit of 2 may be hiding; None without a sign.
 
-        Such a slot shows one crash, of a young task that no change of the service has started.
+        The sign is a slot with one crashed task and one live task, where the crashed task is young
+        and no change of the service created it. So it probably replaced a task that crashed too.
+        The result may be reported, but proves nothing.
         """
         for slot in self.slots:
             if slot.outcomes != (TaskOutcome.CRASHED, None):
@@ -357,7 +384,7 @@ class TaskHistory:
         return None
 
     def restarts_without_history(self, now: float) -> Iterator[Task]:
-        """Yield the recent tasks that have replaced one of which Swarm has kept no trace."""
+        """Yield the recent tasks that replaced a task which Swarm no longer lists."""
         service = self.service
         if service.update in UPDATE_IN_PROGRESS:
             return
@@ -373,9 +400,10 @@ class TaskHistory:
         return task.created > self.service.written + _CREATED_WITHIN
 
     def is_missing_task_on_its_way(self) -> bool:
-        """Return whether a missing task is on its way, as after a rollback.
+        """Return whether a task of the present spec is starting, as after a rollback.
 
-        It does not count if its predecessor exited by itself, because it may do so too.
+        The result is False if the latest finished task of that spec exited or failed by itself,
+        because the new task may do so too.
         """
         secret_ids = self.service.secret_ids
         reported = [t for t in self.tasks if secret_ids <= t.secret_ids and not t.lost]
@@ -410,7 +438,7 @@ class TaskHistory:
         return max(RECOVERY_PERIOD, min(self.service.unhealthy_after, RECENT_FAILURE_SECONDS))
 
     def steady_tasks(self, now: float) -> list[Task]:
-        """Return the tasks that have stayed up, on whichever versions."""
+        """Return the tasks that have been running for ``steady_after`` seconds, on any version."""
         since = now - self.steady_after
         return [t for t in self.tasks if t.running and not t.lost and t.seen <= since]
 
@@ -424,7 +452,10 @@ class TaskHistory:
         return has_failed or self.has_swarm_given_up() or self._had_swarm_given_up()
 
     def _had_swarm_given_up(self) -> bool:
-        """Return whether a server had exited for good, and only an update starts it again."""
+        """Return whether a server exited with 0, and Swarm did not replace the task by itself.
+
+        The sign is that the slot's live task was created only later, as by an update.
+        """
         if self.expected != ExitExpectation.SERVER_BY_SPEC:
             return False
         for slot in self.slots:
@@ -456,7 +487,11 @@ class TaskHistory:
         )
 
     def failing_slots(self) -> Iterator[Slot]:
-        """Yield the slots in which the latest attempt to end on the present spec has failed."""
+        """Yield the slots whose latest finished task on the present spec has failed.
+
+        A slot also counts if Swarm has given up on it, or if its only task replaced a task that
+        Swarm no longer lists.
+        """
         service = self.service
         for slot in self.slots:
             exits = slot.tasks_with_outcome(
@@ -474,7 +509,10 @@ class TaskHistory:
                 yield slot
 
     def fails_in_every_slot(self, now: float) -> bool:
-        """Return whether no task stays up, although some always run because they fail in turn."""
+        """Return whether every replica fails repeatedly, and no task has stayed up.
+
+        Some task may be running at any moment, because the replicas fail in turn.
+        """
         if (
             self.service.runs_to_completion
             or self.steady_tasks(now)
@@ -489,7 +527,11 @@ class TaskHistory:
         return len(looping) >= self.service.desired_tasks
 
     def is_between_attempts(self, now: float) -> bool:
-        """Return whether a task has just failed, and an update would cut no first start short."""
+        """Return whether a failing slot waits for its next task, so that an update may go now.
+
+        The result is False while a slot that has not failed runs or starts a task on the present
+        spec, since an update would interrupt that task.
+        """
         failing = list(self.failing_slots())
         secret_ids = self.service.secret_ids
         has_just_failed = False
@@ -509,11 +551,11 @@ class TaskHistory:
         return self.tasks_with_outcome(FAILURE_OUTCOMES, after=now - RECENT_FAILURE_SECONDS)
 
     def failures_delaying_success(self, version_id: str, now: float) -> Iterator[Task]:
-        """Yield the tasks that failed on a version recently, as did one before them.
+        """Yield the tasks that failed on a version within ``RECOVERY_PERIOD``, in a failing slot.
 
-        The time limit is ``RECOVERY_PERIOD``.
-
-        Another secret or an update excuses nothing: only time shows that it has ended the failures.
+        The slot must have had two failures within ``RECENT_FAILURE_SECONDS``, on any version. A
+        later update or a change of another secret does not clear the failures: only time shows that
+        they have stopped.
         """
         for slot in self.slots:
             # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
@@ -526,7 +568,11 @@ class TaskHistory:
                 )
 
     def keeps_exiting_on(self, version_id: str, now: float) -> bool:
-        """Return whether a service that is only guessed to be a server may fail on a version."""
+        """Return whether a service that used to stay up now exits with 0 repeatedly on a version.
+
+        This applies only to a service that is merely guessed to be a server, so the exits may or
+        may not be failures.
+        """
         outcomes = [TaskOutcome.KEEPS_EXITING]
         return any(
             self.tasks_with_outcome(
@@ -535,11 +581,10 @@ class TaskHistory:
         )
 
     def tasks_that_may_hide_crashes(self, now: float) -> Iterator[Task]:
-        """Yield the young tasks whose predecessors may have crashed unseen.
+        """Yield the young live tasks whose predecessors may have crashed and left the history.
 
-        A task is young for ``RECOVERY_PERIOD``.
-
-        With a task history below 3, that is all there is to see of a crash loop.
+        A task is young for ``RECOVERY_PERIOD``. With a task history limit below 3, a young task may
+        be the only sign of a crash loop.
         """
         service = self.service
         if service.update_would_rerun:
@@ -581,12 +626,12 @@ class TaskHistory:
     def has_no_live_task(self) -> bool:
         """Return whether no task runs or waits, apart from those that were lost with a node.
 
-        Swarm may be about to create another one: see ``changed_at``.
+        Swarm may be about to create a task, so callers should also check ``changed_at``.
         """
         return not any(task.live and not task.is_stranded_on_lost_node for task in self.tasks)
 
     def latest_crashed_run(self) -> Task | None:
-        """Return the crash with which a slot's latest run on the present spec has ended, if any."""
+        """Return a crashed task that is its slot's latest run on the present spec; else None."""
         for slot in self.slots:
             exited = slot.tasks_with_outcome(EXIT_OUTCOMES, having=self.service.secret_ids)
             if exited and outcome_of(exited[-1]) == TaskOutcome.CRASHED:
@@ -601,7 +646,12 @@ class TaskHistory:
     # --- is a version to blame? ------------------------------------------------------------------
 
     def blames_version(self, version_id: str, since: float, now: float) -> bool:
-        """Return whether the service crashes on a version, by the tasks that ended after a time."""
+        """Return whether the service's crashes after ``since`` count against a version.
+
+        They count if one slot has crashed twice on the version within ``RECENT_FAILURE_SECONDS``.
+        One crash is enough if the service lacks tasks and no replacement runs, unless the
+        replacement is only waiting for a node.
+        """
         service = self.service
         if service.update_would_rerun or not service.desired_tasks:
             return False
@@ -624,7 +674,7 @@ class TaskHistory:
         return (task for task in exited if not task.lost)
 
     def runs_by_slot(self) -> list[list[CleanRun]]:
-        """Return the runs of each slot, by which a worker's exits are judged."""
+        """Return each slot's tasks that exited with 0, with their durations, to judge a worker."""
         return [slot.runs(self.service.restart_delay) for slot in self.slots]
 
     def crashed_after_long_run(self, version_id: str) -> bool:

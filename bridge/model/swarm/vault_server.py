@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 SEEMS_VAULT = "SeemsVault"
-"""Key of a TaskTemplate in which the guard gives this guess about the spec that it hides."""
+"""Key that the guard adds to a TaskTemplate, with its guess from the real spec that it hides."""
 
 _IMAGE = re.compile(r"(vault|openbao)(-(enterprise|server|fips|hsm|ubi|distroless))*")
 _NAME = re.compile(r"(^|[_-])(vault|openbao|bao)([_-]server)?([_-]?\d+)?$")
@@ -17,7 +17,10 @@ _SERVER_VARIABLE = re.compile(r"(VAULT|BAO)_(LOCAL_CONFIG|API_ADDR|CLUSTER_ADDR|
 
 
 def seems_a_vault_server(spec: Mapping[str, Any]) -> bool:
-    """Return whether a service's command, image, variables or name are those of such a server."""
+    """Return whether a service's command, image, variables or name suggest Vault or OpenBao.
+
+    Clients such as Vault Agent do not count.
+    """
     template = spec.get("TaskTemplate") or {}
     if SEEMS_VAULT in template:
         return bool(template[SEEMS_VAULT])

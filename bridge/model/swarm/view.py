@@ -84,8 +84,8 @@ class SwarmView:
 
     Attributes:
         as_of: When its oldest part was requested, seconds since the epoch.
-        secrets: All Docker secrets, including those that no bridge manages, and the copies that
-            stand for removed versions.
+        secrets: All Docker secrets, including those that no bridge manages, and a ``LabelCopy`` for
+            each version whose Docker secret was removed.
         services: All services that can refer to Docker secrets.
         tasks: All tasks that the engine still lists, including finished ones.
         has_state: Whether the state config exists and can be read.
@@ -111,7 +111,7 @@ class SwarmView:
             rollout record names. Empty unless some version has several files or an alias, or is
             skipped.
         node_names: Host names by node id.
-        all_nodes: The nodes; none if any of them could not be parsed.
+        all_nodes: All nodes; empty if any node could not be parsed.
         whole_view: The view of the whole swarm, if this one has only a group of its objects.
     """
 
@@ -165,8 +165,8 @@ class SwarmView:
     def versions(self) -> tuple[SecretVersion, ...]:
         """All secret versions, of every instance.
 
-        Labels about removed services are dropped, except for failures. The engine never reuses an
-        id.
+        Records, blocks and quarantines of removed services are dropped, since the engine never
+        reuses a service id. Failures are kept.
         """
         versions = tuple(v for secret in self.secrets if (v := SecretVersion.read(secret)))
         versions = tuple(self._with_files(v) if v.parts or v.removed else v for v in versions)
@@ -178,7 +178,10 @@ class SwarmView:
     mirrors = property(lambda self: self.versions)  # released name
 
     def _with_files(self, version: SecretVersion) -> SecretVersion:
-        """Return a version without its removed parts, unless an alias still has their bytes."""
+        """Return a version without the files whose Docker secrets were removed.
+
+        A file is kept if an alias still has its bytes.
+        """
         files = version.files
         in_aliases = {}
         for alias in self.aliases_of(version.instance, version.secret):
@@ -200,10 +203,10 @@ class SwarmView:
     def with_secrets(
         self, by_id: Mapping[str, DockerSecret], versions: tuple[SecretVersion, ...] | None = None
     ) -> SwarmView:
-        """Return the view with other Docker secrets, whose index the caller has built already.
+        """Return a copy of the view with these Docker secrets, reusing ``by_id`` as its index.
 
         Args:
-            versions: The new view's ``mirrors``, if the caller has parsed them too.
+            versions: The new view's ``versions``, if the caller has parsed them too.
         """
         view = replace(self, secrets=tuple(by_id.values()))
         vars(view)["secret_by_id"] = by_id
@@ -212,7 +215,7 @@ class SwarmView:
         return view
 
     def removed_service_ids(self, version: SecretVersion) -> frozenset[str]:
-        """Return the ids of the services that a version's labels name and this read lacks."""
+        """Return the ids of the services in a version's labels that are known to be removed."""
         missing = (id_ for id_ in version.about if id_ not in self.service_by_id)
         return frozenset(() if self.has_unparsed_objects else missing) - self.unclear
 
@@ -307,7 +310,7 @@ class SwarmView:
 
     @cached_property
     def orphaned_parts(self) -> tuple[DockerSecret, ...]:
-        """The parts that no version names, of any instance."""
+        """The Docker secrets of single files that no version lists, of any instance."""
         parts = [secret for secret in self.secrets if is_part(secret.labels)]
         named = {
             part.id for version in self.versions if version.parts for part in version.parts.values()
@@ -317,18 +320,24 @@ class SwarmView:
     strays = property(lambda self: self.orphaned_parts)  # released name
 
     def removable_orphans(self, instance: str) -> list[DockerSecret]:
-        """Return an instance's strays that are safe to remove."""
+        """Return an instance's ``orphaned_parts`` that nothing needs, so they can be removed."""
         own = (stray for stray in self.orphaned_parts if stray.labels.get(INSTANCE) == instance)
         return [s for s in own if self.may_remove(s.id) and s.id not in self.needed_ids]
 
     litter = removable_orphans  # released name
 
     def may_remove(self, file_id: str) -> bool:
-        """Return whether nothing refers to one file's Docker secret, whatever its version (I1)."""
+        """Return whether nothing can be referring to the Docker secret of one file (I1).
+
+        This asks about the Docker secret itself, not about the version that it belongs to.
+        """
         return not (self.may_miss_references or file_id in self.needed_files)
 
     def secret_occupying(self, name: str, instance: str) -> DockerSecret | None:
-        """Return the Docker secret that occupies a name, ignoring removable strays."""
+        """Return the Docker secret with a name; None if there is none, or it can be removed.
+
+        Only the instance's ``removable_orphans`` count as removable.
+        """
         holder = self.secret_by_lower_name.get(name.lower())
         return None if holder is None or holder in self.removable_orphans(instance) else holder
 
@@ -377,7 +386,11 @@ class SwarmView:
         return frozenset(ids)
 
     def has_active_rollout(self, version: SecretVersion) -> bool:
-        """Return whether a version has an open rollout that can go on, forward or back."""
+        """Return whether a version has an open rollout that can still proceed or roll back.
+
+        A rollout cannot if no node takes the service's tasks, or if it is blocked without a
+        rollback.
+        """
         for service_id in filter(version.is_rolling_to, version.records):
             service = self.service_by_id.get(service_id)
             block = version.block_for(service_id)
@@ -441,7 +454,10 @@ class SwarmView:
         return max(records, key=lambda record: (record.at, record.run), default=None)
 
     def versions_rolling_to(self, instance: str, service_id: str) -> list[SecretVersion]:
-        """Return an instance's versions with an open rollout to a service, in its spec or not."""
+        """Return an instance's versions with an open rollout to a service.
+
+        The service's spec need not refer to them.
+        """
         return [
             version
             for version in self.rolling_versions_by_service.get(service_id, ())
@@ -469,7 +485,7 @@ class SwarmView:
 
     @cached_property
     def alias_for_removed(self) -> Mapping[str, StoredFile]:
-        """The aliases that have the bytes of removed Docker secrets, by the ids of those."""
+        """For each removed Docker secret's id, the alias that still has its bytes."""
         return {
             version.files[file].id: alias
             for version in self.versions
@@ -489,18 +505,21 @@ class SwarmView:
     def hand_made_versions(self, secret: DesiredSecret) -> tuple[DockerSecret, ...]:
         """Return a secret's hand-made Docker secrets that are in use or are aliases.
 
-        Their values are unknown, so each may be a former one of the secret (I16).
+        The bridge cannot read their values, so each may hold a former value of the secret (I16).
         """
         by_name = self._hand_made_by_name
         if not by_name:
             return ()
-        # Only a pattern needs a look at all names.
+        # All names need checking only if the secret has a name pattern.
         names = by_name if name_patterns(secret) else (secret.name, *secret.hand_made_base_names)
         candidates = self.hand_made_named(names)
         return tuple(each for each in candidates if match_name(secret, each.name))
 
     def hand_made_named(self, names: Iterable[str]) -> list[DockerSecret]:
-        """Return the hand-made Docker secrets in use that have any name, with or without _vN."""
+        """Return the hand-made Docker secrets called ``name`` or ``name_vN``, for any of the names.
+
+        Only those that are in use or are aliases are returned.
+        """
         by_name = self._hand_made_by_name
         return list({each.id: each for name in names for each in by_name.get(name, ())}.values())
 
@@ -609,8 +628,9 @@ class SwarmView:
     def _identity_of_value(self, version: SecretVersion) -> Identity:
         """Return the Vault version that a Docker secret keeps in use.
 
-        An adopted alias keeps its first number for as long as its field is unchanged. That must not
-        keep the former values of the path's other fields in use.
+        An adopted alias keeps the version number that it was adopted with for as long as its field
+        is unchanged. It then counts as the newest version. Otherwise the former values of the
+        path's other fields would count as in use.
         """
         if version.id not in self.alias_by_id:
             return version.identity
@@ -622,7 +642,7 @@ class SwarmView:
 
     @cached_property
     def used_numbers_by_path(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
-        """The numbers of ``identities_in_use``, by source and creation time of the path (I12)."""
+        """The version numbers in use, by source and creation time of the Vault path (I12)."""
         return grouped(
             ((identity.source, identity.path_created), identity.version)
             for identity in self.identities_in_use
@@ -632,7 +652,10 @@ class SwarmView:
 
     @cached_property
     def unconfirmed_identities(self) -> frozenset[Identity]:
-        """The Vault versions that a service has without confirming them, under any name."""
+        """The Vault versions that are in a service's spec and are labelled ``unconfirmed``.
+
+        Any secret on the Vault path counts. See ``UnconfirmedServices``.
+        """
         labelled = (version for version in self.versions if version.unconfirmed)
         return frozenset(v.identity for v in labelled if v.id in self.services_by_secret)
 
@@ -649,7 +672,7 @@ class SwarmView:
         - Those in a PreviousSpec, since ``docker service rollback`` fails without them.
         - Those in the baseline of an open rollout.
         - Those that a service without tasks may roll back to once it has some.
-        - Those that stand in for any of these.
+        - Those that a service keeps in place of a later version with equal content.
         """
         previous = (service.previous for service in self.services if service.previous)
         recorded = self.baseline_ids.union(*self._untried_baselines())
@@ -663,9 +686,9 @@ class SwarmView:
                     yield record.baseline_ids
 
     def is_used_only_at_zero_tasks(self, secret_id: str) -> bool:
-        """Return whether services refer to a Docker secret, but none of them wants any task.
+        """Return whether services refer to a Docker secret, but all of them are scaled to 0.
 
-        The version then cannot be proven, and nothing waits for that.
+        No task can then prove the version, so the bridge does not wait for a proof.
         """
         users = self.services_by_secret.get(secret_id, ())
         return bool(users) and not any(service.desired_tasks for service in users)
@@ -675,8 +698,8 @@ class SwarmView:
     def is_credential_shared(self, secret_id: str) -> bool:
         """Return whether another version holds the same credential as this generation.
 
-        Revoking it would break that version too, so it is kept valid. Versions whose credential has
-        expired or been revoked do not count.
+        Revoking the credential would break that version too, so the bridge keeps it valid. Versions
+        whose credential has expired or been revoked do not count.
         """
         version = self.version_by_id.get(secret_id)
         ties = version.credential_keys if version else ()
@@ -726,7 +749,10 @@ class SwarmView:
 
     @cached_property
     def running_ids(self) -> frozenset[str]:
-        """The subset of ``live_ids`` held by a running task, even one that should stop."""
+        """Ids of the Docker secrets that a running task holds, even a task that should stop.
+
+        As in ``live_ids``, a task that should stop on a lost node does not count.
+        """
         running = (
             task
             for task in self.tasks
@@ -753,7 +779,7 @@ def hand_made_in_use(
 ) -> Mapping[str, tuple[DockerSecret, ...]]:
     """Return the hand-made Docker secrets that are in use or are aliases, by secret name.
 
-    A rotation replaces them only in listed services.
+    A rotation replaces them only in the services that the configuration lists for the secret.
     """
     secrets = tuple(secrets)
     matches = [

@@ -12,7 +12,7 @@ from bridge.model.versions.source import Source
 
 @dataclass(frozen=True, slots=True, order=True)
 class Folder:
-    """A folder of one engine.
+    """A folder of paths in one of Vault's secrets engines.
 
     Attributes:
         namespace: Empty for the root namespace.

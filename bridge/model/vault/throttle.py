@@ -17,7 +17,10 @@ _SAMPLE = 8
 
 
 class Throttle:
-    """Halves the rate of polls at a 429, and lets it recover. Times are of any one clock."""
+    """Halves the rate of Vault polls after a 429, and lets the rate recover over time.
+
+    All ``now`` arguments must come from the same clock.
+    """
 
     def __init__(self) -> None:
         self._sent: deque[float] = deque(maxlen=_SAMPLE)
@@ -40,7 +43,7 @@ class Throttle:
         """Record the API paths that were answered with 429; return whether polling slows down.
 
         Requests that were in flight together count once. So do repeated refusals of one path, which
-        may have its own quota and must not stall the others (I8).
+        may have its own quota and must not stall the other paths (I8).
         """
         slowed = False
         for api_path in api_paths:

@@ -1,4 +1,7 @@
-"""The observed state of Vault, path by path. A path's error is data too (I8)."""
+"""The observed state of Vault, path by path.
+
+An error is stored as its path's result, so that one failing path does not stop the others (I8).
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ class Unusable(Unreadable):
 
     Attributes:
         version: The version's number, if known.
-        steps: The steps of the leader's hold, where the usual ones for the reason do not fit.
+        steps: The leader's advice to the operator, where the usual steps for the reason do not fit.
     """
 
     version: int | None = None
@@ -52,7 +55,7 @@ def unusable_version_number(why: Unreadable) -> int | None:
 
 
 def steps_of(why: Unreadable) -> Steps:
-    """Return the steps that the leader gives for an error; empty for the usual ones."""
+    """Return the leader's advice for a Vault error; empty if the reason's usual advice applies."""
     return why.steps if isinstance(why, Unusable) else ()
 
 
@@ -79,10 +82,11 @@ class VaultView:
         unusable: In an inferred view: why a secret's current version cannot be used, by secret
             name, as far as the leader has published that. Another secret on the same path may still
             be able to use it.
-        triggered: The ``created_time`` of the newest ``poll.trigger`` version that this cycle
-            answers: the paths that it names, their leases and the swarm were all read after it.
+        triggered: The ``created_time`` of the newest ``poll.trigger`` version that this cycle has
+            handled: the paths that it names, their leases and the swarm were all read after it.
         former_roles: The roles that have left the configuration while their credentials are in use.
-            They only date those credentials, and justify no rotation of a static role.
+            They are read only for the lifetimes of those credentials, and never cause a static role
+            to be rotated.
     """
 
     as_of: float
@@ -105,7 +109,7 @@ class VaultView:
         return replace(self, paths=paths, former_roles=former)
 
     def role(self, source: Source) -> Document | Unreadable | None:
-        """Return the result for a role, configured or not; None if it is not watched."""
+        """Return what was read for a configured or former role; None if the role is not watched."""
         return self.paths.get(source) or self.former_roles.get(source)
 
     def result_for(self, source: Source) -> Document | Unreadable:

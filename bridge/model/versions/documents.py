@@ -164,9 +164,9 @@ class StaticDocument:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Life:
-    """The lifetime of a lease or token that Vault found. Times are seconds since the epoch.
+    """The lifetime of a lease or token that exists in Vault. Times are seconds since the epoch.
 
-    They are on this machine's clock, since Vault reports the remaining time.
+    The times are on this machine's clock, since Vault reports the remaining time.
 
     Attributes:
         started: When it was issued.
@@ -234,7 +234,8 @@ class CredentialState:
         unknown: Why its state is unknown; None if it is known.
         outdated: Why it must be replaced now although it is valid; otherwise empty.
         final: Why no successor would last longer; otherwise empty.
-        rejected: Why clients reject it although it is not over; otherwise empty.
+        rejected: Why clients reject it although it has not expired or been revoked; otherwise
+            empty.
         revoked_issuer: The subject of a revoked issuer in its chain; otherwise empty.
     """
 

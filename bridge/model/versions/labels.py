@@ -90,8 +90,8 @@ UNREVOCABLE = f"{PREFIX}unrevocable"
 WOKEN = f"{PREFIX}woken"
 """The only label that the bridge writes on a service.
 
-Changing it wakes an updater that hangs on a dead node, and replaces a previous spec that names an
-alias.
+The bridge changes it to restart an update that hangs on a dead node. It also changes it to replace
+a previous spec that names an alias, before that alias is switched.
 """
 
 _T = TypeVar("_T")
@@ -119,7 +119,7 @@ def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
 def read_by_name(
     labels: Mapping[str, str], prefix: str, read: Callable[[str], _T | None]
 ) -> dict[str, _T]:
-    """Parse the labels with a prefix, keyed by the rest of their name. Skip damaged ones."""
+    """Parse the labels with a prefix, keyed by the rest of their name. Skip damaged labels."""
     values = {
         key.removeprefix(prefix): read(value)
         for key, value in labels.items()

@@ -32,7 +32,7 @@ def is_valid_name(name: str) -> bool:
 
 
 def is_valid_alias(name: str) -> bool:
-    """Return whether Docker allows a name, and no version could have it."""
+    """Return whether Docker allows a name for an alias, and the name does not end in ``_vN``."""
     return (
         len(name) <= _MAX_DOCKER_NAME and bool(_NAME.fullmatch(name)) and not _VERSION.search(name)
     )
@@ -84,9 +84,9 @@ def is_hand_made(name: str, docker_name: str) -> bool:
 
 @lru_cache(maxsize=16_384)
 def hand_made_base_names(docker_name: str) -> tuple[str, ...]:
-    """Return the secret names of which a Docker secret may be a manually rotated version.
+    """Return the secret names that a hand-made Docker secret may belong to.
 
-    These are its full name and, if it ends in ``_vN``, its name without that.
+    For ``db_v3`` these are ``db_v3`` and ``db``. A name without ``_vN`` gives only itself.
     """
     version = _VERSION.search(docker_name)
     return (docker_name, docker_name[: version.start()]) if version else (docker_name,)

@@ -1,4 +1,7 @@
-"""The periods in which several versions of a secret were live, for the page and the evidence."""
+"""The periods in which several versions of a secret were in use at once.
+
+The status page and the evidence for auditors show them.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True, slots=True)
 class LiveVersions:
-    """The versions that are live after an event, and the one that the event rolls out, if any.
+    """The versions in use after an event, and the version that the event rolls out, if any.
 
     Attributes:
         began: When the event happened, if that was before it was recorded.
@@ -23,9 +26,7 @@ class LiveVersions:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Overlap:
-    """An overlap: a period in which several versions were in use, in seconds since the epoch.
-
-    Unrelated to ``configuration.window.Window``, a maintenance window.
+    """A period in which several versions of a secret were in use, in seconds since the epoch.
 
     Attributes:
         rotation: The name of the rotation whose rollout started it.
@@ -40,7 +41,10 @@ class Overlap:
 
 
 def overlaps(steps: Iterable[LiveVersions]) -> Iterator[Overlap]:
-    """Yield the overlaps. The rollout of a newer version closes one and starts the next."""
+    """Yield the periods in which several versions were in use.
+
+    The rollout of a still newer version ends one period and starts the next.
+    """
     window: Overlap | None = None
     versions = set[int]()
     for step in steps:

@@ -35,11 +35,11 @@ class InvalidatedBy(StrEnum):
     """The way in which a credential becomes invalid. The value is its type in the status."""
 
     LEASE = "lease"
-    """Its lease, which a custody token owns, expires or is revoked."""
+    """The credential's lease, which a custody token owns, expires or is revoked."""
     ROTATION = "static"
-    """Its role, which has one password at a time, is rotated."""
+    """The credential's role, which has one password at a time, is rotated."""
     EXPIRY = "certificate"
-    """Its fixed expiry passes, or its serial number is revoked earlier."""
+    """The credential's fixed expiry passes, or its serial number is revoked earlier."""
 
 
 class StoredLease(Protocol):
@@ -102,7 +102,10 @@ class Source(ABC):
     """The label layout that its Docker secrets need: see ``NEWEST_KNOWN_LAYOUT``."""
 
     paired_fields: ClassVar[frozenset[str] | None] = frozenset()
-    """The fields that work only together with the same credential's; None if any may."""
+    """The fields that must come from one credential, such as ``username`` and ``password``.
+
+    None if that may be true of any field.
+    """
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
@@ -117,7 +120,7 @@ class Source(ABC):
     @property
     @abstractmethod
     def place(self) -> str:
-        """The path after the mount in messages, as Vault's own commands write it.
+        """The source's path below the mount, for messages, as Vault's own commands write it.
 
         For a source that issues leases, this is the API path that issues a credential.
         """
@@ -143,10 +146,10 @@ class Source(ABC):
     def current(
         self, document: Document, now: float
     ) -> tuple[int | None, Identity | tuple[Reason, str] | None]:
-        """Return Vault's current version number, and that version or why none is usable.
+        """Return Vault's current version number, and the version's identity or why it is unusable.
 
-        A leased source's versions exist only in the swarm, but it may return why no credential can
-        be issued.
+        A leased source has no versions in Vault, so it returns no number. It may return why no
+        credential can be issued.
         """
         del document, now
         return None, None
@@ -174,7 +177,9 @@ class Source(ABC):
     def inferred(
         self, mirrors: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
-        """Return the document that Vault would give if nothing has changed since mirroring.
+        """Reconstruct the source's metadata from the swarm's versions, without reading Vault.
+
+        The result is what Vault would return if nothing has changed since they were mirrored.
 
         Args:
             mirrors: The versions of one secret, newest first.
@@ -226,7 +231,7 @@ class Source(ABC):
         return 0.0
 
     def lease_role(self, leased: StoredLease) -> Source | None:
-        """Return the role of the lease in a version's labels; None if it must not be touched."""
+        """Return the role that issued a stored lease; None if the bridge must leave it alone."""
         prefix = self.lease_prefix
         return self if prefix and leased.lease.startswith(prefix) else None
 
@@ -258,13 +263,13 @@ class Source(ABC):
         return ""
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
-        """Return the message for a credential that became invalid without the bridge's action."""
+        """Return the message for a credential that expired, or that somebody else revoked."""
         del leased
         return f"the lease of {docker_name} was revoked in Vault, or expired"
 
     @property
     def ui_place(self) -> tuple[str, str]:
-        """Its page in Vault's web UI: the path below the mount's page, and the query.
+        """The source's page in Vault's web UI: the path below the mount's page, and the query.
 
         The path is not percent-encoded, and is empty if there is no such page.
         """
@@ -274,7 +279,7 @@ class Source(ABC):
 
     @property
     def is_renewed_by_vault(self) -> bool:
-        """Whether Vault rotates the credential itself, so that the bridge only follows."""
+        """Whether Vault rotates the credential itself, and the bridge only mirrors the result."""
         return False
 
     def next_role(
@@ -379,7 +384,7 @@ class Identity:
 
 
 ROLE_PATH_CREATED = "1970-01-01T00:00:00Z"
-"""The ``path_created`` of every generation: a role has one life."""
+"""The ``path_created`` of every generation; constant, since generation numbers never restart."""
 
 HAND_MADE_VERSION = 0
 """The version number of hand-made content. Vault and the bridge count from 1."""

@@ -1,4 +1,4 @@
-"""Names a version for people.
+"""Chooses how messages and tables name a version.
 
 A team that rotated by hand knows its key as ``api_key_v3``, although it is version 1 in Vault. To
 them "v1" is a key that was retired long ago. So a number stands alone only if the Docker secret's
@@ -15,10 +15,12 @@ from bridge.model.versions.source import HAND_MADE_VERSION
 
 @dataclass(frozen=True, slots=True)
 class VersionName:
-    """A version's name; ``str`` gives it for a sentence: ``api_key_v3 (version 1 in Vault)``.
+    """The name under which output shows a version, such as ``v7``.
+
+    If the number alone would mislead, ``str`` gives ``api_key_v3 (version 1 in Vault)``.
 
     Attributes:
-        docker_name: None if the number says it all.
+        docker_name: The Docker secret's name; None if the number alone is unambiguous.
         is_generation: Whether the bridge counts the number, so that Vault does not know it.
     """
 
@@ -33,7 +35,10 @@ class VersionName:
 
     @property
     def note(self) -> str | None:
-        """The number in words, if there is one and ``short`` does not give it."""
+        """The text to show after ``short``, such as ``version 1 in Vault``.
+
+        None if ``short`` already gives the number, or the version is hand-made.
+        """
         if self.docker_name is None or self.number == HAND_MADE_VERSION:
             return None
         if self.is_generation:
@@ -70,12 +75,12 @@ def name_version(
 
 @lru_cache(maxsize=1024)
 def _plain(number: int) -> VersionName:
-    """Return one shared object, since thousands of versions have the same few numbers."""
+    """Return a cached ``VersionName``, since thousands of versions have the same few numbers."""
     return VersionName(number)
 
 
 def short_name(name: VersionName | None, number: int | None) -> str:
-    """Return a table's cell for a version of which only the number may be known, or nothing."""
+    """Return a version's short name for a table: ``vN`` without a name, ``-`` without a number."""
     if number is None:
         return "-"
     return (name or VersionName(number)).short
