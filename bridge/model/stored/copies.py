@@ -5,8 +5,8 @@ recorded a lease that has yet to be revoked. `db_v2` has a copy of those labels,
 knows the lease.
 
 Docker refuses to remove only the secrets that a spec names, and calls all others unused. So each
-Docker secret that a spec may name keeps copies of the labels of its secret's other versions. While
-no spec names any version, the state config keeps the copies too.
+Docker secret that a spec may name keeps copies of the labels of its secret's versions. While no
+spec names any version, the state config keeps the copies too.
 
 If a version's Docker secret is gone, each read of the swarm puts the latest copy in its place,
 under the same id. The rules then see the version as before, and changes to its labels are written
@@ -28,9 +28,9 @@ from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
 
 @dataclass(frozen=True, slots=True)
 class LabelCopy(DockerSecret):
-    """A copy of a version's name and labels, without the value, which survives its removal.
+    """A copy of a version's name and labels, which survives the removal of its Docker secret.
 
-    It is stored in a label of another Docker secret, or of the state config.
+    The copy has no value. It is stored in a label of another Docker secret, or of the state config.
 
     Attributes:
         revision: A number that grows with each change.

@@ -1,7 +1,7 @@
 """The label ``hand_made``, which lists hand-made Docker secrets that may hold a former value.
 
-It has the names that only the secret's entry in the configuration gives, so they are still known
-once that entry is removed.
+The label lists only the names that cannot be recognised without the secret's entry in the
+configuration, such as those from ``adopt_names``. They are then still known if the entry is gone.
 """
 
 from __future__ import annotations

@@ -54,8 +54,8 @@ class RollRecord:
             since the rollback target may be a version that the service skipped.
         repairs: Whether the rollout only repairs a manual change. ``docker service rollback`` then
             restores that change, and is no evidence against the version.
-        untried: Whether the service was scaled to 0, so that no task could bake. ``before`` is then
-            kept, and the record reopens once the service has tasks.
+        untried: Whether the service is a job or was scaled to 0, so that no task could bake.
+            ``before`` is then kept, and the record reopens once the service has tasks.
         skipped: Whether the service already had this version's content, and kept its tasks.
         run: The shortest run, in seconds, after which a task exited with 0 before this rollout; 0
             if its tasks stayed up.
@@ -91,7 +91,7 @@ class RollRecord:
     def is_closed(self) -> bool:
         """Whether the rollout is done and cannot reopen.
 
-        A rollout to a service that was scaled to 0 reopens once the service has tasks.
+        A rollout that finished without a task (``untried``) may reopen once the service has tasks.
         """
         return bool(self.done) and not self.untried
 
@@ -225,8 +225,8 @@ class Quarantine:
         at: When the version was quarantined, RFC 3339.
         why: The explanation shown to users.
         tried: For a suspect: whether it was already tried alone.
-        tries: The retries so far. None if the version must not be retried automatically, as in the
-            labels of releases up to 0.5.0.
+        tries: The retries so far. None if the version is not retried even when the service fails
+            without the version too, as in the labels of releases up to 0.5.0.
         is_final: Whether a task that started after the failure has stayed up on the former version.
     """
 

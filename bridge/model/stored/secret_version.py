@@ -486,24 +486,24 @@ class SecretVersion:
     sent_at = service_updated_at  # released name
 
     def untried_record(self, service_id: str) -> RollRecord | None:
-        """Return a service's rollout record if the service got the version while scaled to 0.
+        """Return a service's rollout record if the rollout finished with no task to prove it.
 
-        The result is None once a task has run, or if the version is good, since other services have
-        then proven it.
+        That happens to a job, and to a service that is scaled to 0. The result is None if the
+        version is good, since other services have then proven the version.
         """
         return None if self.good else self.never_run_record(service_id)
 
     untried = untried_record  # released name
 
     def is_untried_by(self, service_id: str) -> bool:
-        """Return whether a service got the version while scaled to 0, and it is not good yet."""
+        """Return whether a job or a service scaled to 0 got the version, which is not good yet."""
         return self.untried_record(service_id) is not None
 
     def never_run_record(self, service_id: str) -> RollRecord | None:
-        """Return a service's rollout record if the service got the version while scaled to 0.
+        """Return a service's rollout record if the rollout finished with no task to prove it.
 
-        The result is None once a task has run. Unlike in ``untried_record``, it does not matter
-        whether the version is good.
+        That happens to a job, and to a service that is scaled to 0. Unlike ``untried_record``, this
+        returns the record even if the version is good.
         """
         record = self.records.get(service_id)
         return record if record and record.done and record.untried else None
@@ -511,7 +511,7 @@ class SecretVersion:
     never_run_by = never_run_record  # released name
 
     def came_without_rollout(self, service_id: str) -> bool:
-        """Return whether a service got the version from a deploy, or while it was scaled to 0."""
+        """Return whether a service got the version from a deploy, or with no task to prove it."""
         record = self.records.get(service_id)
         return record is None or record.untried
 
@@ -529,7 +529,7 @@ class SecretVersion:
         )
 
     def is_baked_or_never_failed(self, service_id: str) -> bool:
-        """Return whether this service has baked on the version, or no failure counts against it."""
+        """Return whether this service has baked on the version, or the version has not failed."""
         return self.has_baked(service_id) or not self.has_failed
 
     is_sound_for = is_baked_or_never_failed  # released name

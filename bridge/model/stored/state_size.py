@@ -15,7 +15,10 @@ MAX_REASON_LENGTH = 1000
 """The maximum length of an operator's reason, in characters."""
 
 MAX_FOR_DIAGNOSES, MAX_FOR_REQUESTS, MAX_BYTES = 1_000_000, 1_300_000, 1_500_000
-"""The state config's size limits in bytes: for refusals and copies, requests, and pauses."""
+"""The sizes of the state config, in bytes, up to which each kind of label is accepted.
+
+The first is for refusals and label copies, the second for requests, and the last for pauses.
+"""
 
 _URGENT = (PAUSE, RESUMED, AUDIT, VAULT_REQUESTS)
 _PROTOBUF_OVERHEAD = 12

@@ -1,6 +1,6 @@
-"""The label that keeps a good version from being reported while services only exit with 0.
+"""The label that keeps a version from being reported as good while services only exit with 0.
 
-It is used only under ``guess_workers: false``.
+The label is used only under ``guess_workers: false``.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from bridge.model.versions.labels import PREFIX
 VAULT_REQUESTS = f"{PREFIX}vault-requests"
 
 KEPT_ANSWERS = 10
-"""The number of latest answers to keep, which equals the versions that Vault keeps by default."""
+"""The number of latest answers to keep. By default, Vault keeps as many versions of a path."""
 
 MAX_OLD_FAILED_ANSWERS = 5
 OLD_ANSWER_SECONDS = 86400.0

@@ -46,6 +46,7 @@ def with_completed_marked(
     """Return the services, with ``completed`` set on those that have finished like a job.
 
     Such a service has ``may_complete``, and the latest task in each of its slots has exited with 0.
+    Slots whose task was stopped from outside or lost with its node are ignored.
     """
     latest: dict[str, dict[tuple[int, str], Task]] = {
         s.id: {} for s in services if s and s.may_complete

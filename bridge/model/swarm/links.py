@@ -1,7 +1,7 @@
 """Finds the part of a swarm that a change can affect.
 
-Say that `api` uses the secrets `db` and `tls`, and `web` uses `tls` too. The two services and the
-two secrets form a group. A change to `api` cannot affect anything outside that group.
+Say that `api` uses the secrets `db` and `tls`, and that only `web` uses `tls` too. The two services
+and the two secrets form a group. A change to `api` cannot affect anything outside that group.
 
 Each service, Docker secret and configured secret has keys: its own id and names, and those that it
 mentions. Objects that share a key are linked. No rule looks beyond the objects that are linked to

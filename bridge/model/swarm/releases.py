@@ -20,7 +20,10 @@ from bridge.model.swarm.task_history import FAILURE_OUTCOMES, Slot, TaskHistory,
 from bridge.model.swarm.view import SwarmView
 
 _BEYOND_MONITOR = 5.0
-"""Seconds beyond ``monitor`` that a task must run before a failed release counts as working."""
+"""Seconds beyond ``monitor`` that a task must run before a failed release counts as working.
+
+The task must outlast ``monitor`` because its predecessor failed within that time.
+"""
 
 _NO_FAULT = (TaskOutcome.REPLACED, TaskOutcome.LOST)
 

@@ -511,7 +511,8 @@ class TaskHistory:
     def fails_in_every_slot(self, now: float) -> bool:
         """Return whether every replica fails repeatedly, and no task has stayed up.
 
-        Some task may be running at any moment, because the replicas fail in turn.
+        Some task may be running at any moment, because the replicas fail in turn. The result is
+        True only while ``is_between_attempts``, and never for a job.
         """
         if (
             self.service.runs_to_completion
@@ -609,7 +610,11 @@ class TaskHistory:
         return any(task.seen - begins_at < RECOVERY_PERIOD for task in crashes)
 
     def _rules_out_forgotten_crash(self, task: Task, now: float) -> bool:
-        """Return whether a task shows that Swarm has forgotten no recent crash before it."""
+        """Return whether a task shows that no recent crash before it is missing from the history.
+
+        That is so if the task is old or ended without a failure, or if it was created by the
+        service's creation, update or scaling rather than as a restart.
+        """
         service = self.service
         has_failed = task.failed or outcome_of(task, self.expected) in FAILURE_OUTCOMES
         if not (task.live or has_failed) or task.created <= now - RECENT_FAILURE_SECONDS:
@@ -650,7 +655,8 @@ class TaskHistory:
 
         They count if one slot has crashed twice on the version within ``RECENT_FAILURE_SECONDS``.
         One crash is enough if the service lacks tasks and no replacement runs, unless the
-        replacement is only waiting for a node.
+        replacement is only waiting for a node. The result is False for a job, and for a service
+        that is scaled to 0.
         """
         service = self.service
         if service.update_would_rerun or not service.desired_tasks:

@@ -686,9 +686,10 @@ class SwarmView:
                     yield record.baseline_ids
 
     def is_used_only_at_zero_tasks(self, secret_id: str) -> bool:
-        """Return whether services refer to a Docker secret, but all of them are scaled to 0.
+        """Return whether services refer to a Docker secret, but Swarm wants no task of them.
 
-        No task can then prove the version, so the bridge does not wait for a proof.
+        For example, all of them are scaled to 0. No task can then prove the version, so the bridge
+        does not wait for a proof.
         """
         users = self.services_by_secret.get(secret_id, ())
         return bool(users) and not any(service.desired_tasks for service in users)
@@ -779,7 +780,7 @@ def hand_made_in_use(
 ) -> Mapping[str, tuple[DockerSecret, ...]]:
     """Return the hand-made Docker secrets that are in use or are aliases, by secret name.
 
-    A rotation replaces them only in the services that the configuration lists for the secret.
+    A rotation replaces them only in the services that are mapped to the secret.
     """
     secrets = tuple(secrets)
     matches = [

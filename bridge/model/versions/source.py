@@ -263,7 +263,7 @@ class Source(ABC):
         return ""
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
-        """Return the message for a credential that expired, or that somebody else revoked."""
+        """Return the message for a credential that expired, or that others revoked or rotated."""
         del leased
         return f"the lease of {docker_name} was revoked in Vault, or expired"
 
