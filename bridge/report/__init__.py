@@ -1,1 +1,4 @@
-"""Projections of a cycle's observations and decisions. They change nothing."""
+"""Turns what a cycle observed and decided into output: logs, metrics, status and messages.
+
+Nothing in this package changes Vault or the swarm.
+"""

@@ -1,4 +1,4 @@
-"""Presents the holds of a whole instance, which belong to no secret's condition."""
+"""Presents the holds that apply to all secrets of an instance, and not to a single secret."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from bridge.report.next_step import next_step
 def unshown_instance_holds(
     conditions: Collection[Condition], holds: Iterable[Hold]
 ) -> Iterator[Hold]:
-    """Yield the holds on all secrets, except those that a condition has taken over."""
+    """Yield the holds on all secrets that need an operator, unless a condition shows them."""
     for hold in _instance_holds(holds):
         if not any((c.reason, c.message) == (hold.reason, hold.message) for c in conditions):
             yield hold
 
 
 def condition_of_instance(hold: Hold) -> Condition:
-    """Return a hold on all secrets as a condition without a name."""
+    """Wrap a hold on all secrets in a nameless condition, so that it is shown like a secret."""
     return Condition(
         name="",
         state=State.HELD,
@@ -31,7 +31,7 @@ def condition_of_instance(hold: Hold) -> Condition:
 
 
 def instance_holds_json(holds: Iterable[Hold]) -> dict[str, list[dict[str, str]]]:
-    """Return the key ``holds`` of a status document."""
+    """Return the JSON key ``holds``, which lists the holds on all secrets that need an operator."""
     conditions = map(condition_of_instance, _instance_holds(holds))
     entries = [
         {"reason": str(c.reason), "message": c.message, "to_do": next_step(c)} for c in conditions

@@ -1,4 +1,7 @@
-"""Words a secret's next steps for the swarm's operators: on a terminal, the page and a pager."""
+"""Tells the swarm's operators what to do next about a secret.
+
+The terminal, the status page and notifications all use these sentences.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +17,15 @@ from bridge.model.text.times import timestamp
 def next_step(
     condition: Condition, *, name: str = "", service: str | None = None, cause: Reason | None = None
 ) -> str:
-    """Return the steps, the pause that would hold them up, and the deadline; empty without any.
+    """Return the "To do" text for a secret; empty if there is nothing to do.
+
+    The text has the steps, any pause that would hold them up, and when the credential in use
+    expires.
 
     Args:
-        name: The word for the secret in commands; by default its name.
-        service: The word for the affected service; by default its name, if there is only one.
-        cause: By default the innermost one.
+        name: The name or placeholder for the secret in commands; by default the secret's name.
+        service: The service to name in commands; by default the affected one, if there is only one.
+        cause: The reason to give steps for; by default the condition's ``root_reason``.
     """
     sentences = step_sentences(condition, name=name, service=service, cause=cause)
     return with_deadline(". ".join(sentences), condition)
@@ -38,13 +44,13 @@ def step_sentences(
 
 
 def without_lease_ids(condition: Condition) -> Condition:
-    """Return a condition whose steps name no lease id, for outputs that other programs keep."""
+    """Return the condition without lease ids, for output that other programs may store."""
     unrevoked = tuple(replace(credential, lease="") for credential in condition.unrevoked)
     return replace(condition, unrevoked=unrevoked) if unrevoked else condition
 
 
 def affected_services(condition: Condition) -> list[str]:
-    """Return the names of the services that the innermost cause applies to."""
+    """Return the names of the services that the root cause of a secret's state applies to."""
     return _services_with(condition, condition.root_reason)
 
 
@@ -66,7 +72,10 @@ def sole_affected_service(condition: Condition, cause: Reason) -> str:
 
 
 def with_deadline(step: str, condition: Condition) -> str:
-    """Return a step, followed by the time that is left for it."""
+    """Append to a step when the credential in use expires, or that it is invalid already.
+
+    An empty step stays empty, and a step without a deadline is unchanged.
+    """
     if step and condition.has_lost_credential:
         return f"{step}. This is urgent: the credential in use is no longer valid"
     if step and condition.deadline is not None:
@@ -75,5 +84,5 @@ def with_deadline(step: str, condition: Condition) -> str:
 
 
 def step_for_unchecked(condition: Condition, *, name: str = "") -> str:
-    """Return the step that lets ``precheck`` watch the credential in use; empty without one."""
+    """Return what to do so that ``precheck`` checks the credential in use; may be empty."""
     return format_steps(steps_for_unchecked(condition), name or condition.name)

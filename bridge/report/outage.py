@@ -12,7 +12,7 @@ _STARTED_DURING_OUTAGE = (
 
 
 def describe_outage(outage: Outage) -> str:
-    """Return the deadline for the swarm's return, and what the bridge does until then."""
+    """Return text on when the swarm must be back, and which leases the bridge renews meanwhile."""
     if not outage.informed:
         return _STARTED_DURING_OUTAGE
     deadlines = outage.deadlines

@@ -1,4 +1,4 @@
-"""Words the usual steps for a reason, where nothing more is known about the secret."""
+"""Gives the usual next steps for a reason, for callers that do not have the secret's condition."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Answers to HTTP requests, apart from page and metrics."""
+"""The request and response types of the bridge's HTTP server, and its health endpoints."""

@@ -1,6 +1,6 @@
-"""Requests to a running bridge over HTTP, and its answers, as values.
+"""The input and the output of the handlers of the bridge's HTTP server.
 
-A page is a pure function of the bridge's state, so a request changes nothing and never waits.
+A handler is a pure function of the bridge's state, so a request changes nothing and never waits.
 """
 
 from __future__ import annotations
@@ -44,7 +44,11 @@ class BridgeState:
 
     @property
     def cycle_error(self) -> str:
-        """The error of the latest cycle, or of one that hangs in an outage; else empty."""
+        """The error message of the latest cycle; empty if that cycle succeeded.
+
+        During an outage of the swarm a cycle may hang, so the message then comes from the
+        heartbeat.
+        """
         if self.vitals.outage:
             return self.vitals.trouble
         return self.report.trouble if self.report else ""

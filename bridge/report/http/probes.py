@@ -25,7 +25,7 @@ UNAVAILABLE = 503
 
 _CAUSED_BY_SERVICE = {reason for reason in Reason if reason.family == ReasonFamily.NOT_GIVEN}
 HARMLESS_HOLD_REASONS = NEEDS_NOBODY | VAULT_UNAVAILABLE | _CAUSED_BY_SERVICE
-"""Reasons of holds that do not make a bridge unready.
+"""The reasons for a hold with which ``/readyz`` still reports the bridge as ready.
 
 A service may be deployed only after its secrets exist, and the deployment may wait for a ready
 bridge. Service labels are written by anybody who may deploy, so they must not affect readiness.
@@ -33,7 +33,7 @@ bridge. Service labels are written by anybody who may deploy, so they must not a
 
 
 def livez(bridge_state: BridgeState) -> HttpResponse:
-    """Report whether the cycles run, by the same rule as ``vault-bridge health``."""
+    """Report whether the bridge's main loop is alive, by the rule of ``vault-bridge health``."""
     health = health_status(bridge_state.vitals, bridge_state.age)
     return HttpResponse.of_text(health.message, 200 if health.healthy else UNAVAILABLE)
 
@@ -68,7 +68,10 @@ def leader(bridge_state: BridgeState) -> HttpResponse:
 
 
 def status(bridge_state: BridgeState) -> HttpResponse:
-    """Report the state of each secret, as ``status --json`` does. Only the leader knows it."""
+    """Report the state of each secret, as ``status --json`` does.
+
+    Only the leader knows the states. A standby, or a bridge whose cycle failed, answers with 503.
+    """
     report, leader_report = bridge_state.report, bridge_state.seen
     if (
         report is not None
@@ -133,7 +136,10 @@ def _is_first_read(report: CycleReport) -> bool:
 
 
 def _notes(report: CycleReport | None) -> Iterator[str]:
-    """Yield problems that neither a restart nor another bridge would solve."""
+    """Yield Vault's error, if any, as a note that leaves the bridge ready.
+
+    Neither a restart nor another bridge would solve a problem of Vault.
+    """
     if report is not None and report.world is not None and not _is_first_read(report):
         vault_error = vault_problem_message(report.world.vault)
         if vault_error:

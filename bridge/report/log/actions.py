@@ -124,13 +124,13 @@ def event_of(action: Action) -> Event:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ActionSubject:
-    """The subject of an action, for one secret and one service.
+    """The secret, service and version that an action concerns, as one log line names them.
 
     Attributes:
         secret: Name in the configuration; empty if the action concerns no secret.
         service: Name of the service; empty if the action concerns none, or all.
         version: The version that is created, rolled to, kept or removed; None if there is none.
-        former: For a roll: the version that the service leaves; None if it had none.
+        former: The version that a rolled service had before; None if it had none.
         rotation: Name of the rotation. A rollback belongs to the rotation of the version that the
             service leaves. Empty if there is none.
         docker_secret: Name of the Docker secret of ``version``.
@@ -145,12 +145,12 @@ class ActionSubject:
 
     @property
     def fields(self) -> dict[str, object]:
-        """The facts as fields of a log line, without empty ones."""
+        """The attributes that are not empty, as the fields of a log line."""
         return {key: value for key, value in asdict(self).items() if value not in ("", None)}
 
 
 def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[ActionSubject, ...]:
-    """Return the facts of an action: one for each secret that it concerns, and at least one.
+    """Return a subject for each secret that an action concerns, and always at least one subject.
 
     Args:
         view: The swarm from which the action was planned; None if unknown.

@@ -14,7 +14,7 @@ from bridge.report.remedies import remedy
 _IN_LIVE_LINES = frozenset(
     (Event.ROLLING_BACK, Event.LEADS, Event.STANDS_BY, Event.SWARM_UNREACHABLE, Event.AUDIT)
 )
-"""Events that the live lines already show, in addition to the steps of a rotation."""
+"""Events that are not printed, because the live progress display shows them."""
 
 _IN_TABLE = frozenset(
     (Event.HELD, Event.NO_LONGER_HELD, Event.REFUSED, Event.SET_ASIDE, Event.OVERDUE)
@@ -58,7 +58,7 @@ def brief_formatter(
     Args:
         kinds: Source type by secret name, see ``DesiredSecret.kind``.
         table: Whether a table of all secrets follows at the end.
-        configured: The settings that each secret has already, and that are not advised.
+        configured: The settings that each secret has already. No remedy suggests those.
     """
     hidden = _IN_LIVE_LINES | _IN_TABLE if table else _IN_LIVE_LINES
     last_by_secret: dict[str, str] = {}

@@ -19,7 +19,10 @@ from bridge.model.text.times import timestamp
 from bridge.runtime.logs import Log, describe_traceback
 
 MAX_SIMILAR_LINES = 5
-"""Maximum number of similar lines in a cycle; more are summarized in one, as is any outage."""
+"""Maximum number of similar log lines in a cycle. More are replaced by one line with a count.
+
+Holds that an unavailable Vault causes are summarized as soon as there are two.
+"""
 
 _WARNINGS = {
     Reason.FORCED_BY_EXPIRY: Event.FORCED,
@@ -82,7 +85,7 @@ class StateLog:
     tell = log_changes  # released name
 
     def _forget_removed(self, conditions: Collection[Condition]) -> None:
-        """Drop the states of secrets that are gone: those of a tree come and go without end."""
+        """Forget the secrets that are gone, or a tree with changing paths would leak memory."""
         if len(self._logged) <= len(conditions):
             return
         for name in self._logged.keys() - {condition.name for condition in conditions}:
@@ -133,7 +136,7 @@ class StateLog:
         changed: list[Condition] = []
         for condition in conditions:
             if self._logged.get(condition.name) is condition:
-                continue  # the cycle has reused it
+                continue  # the cycle has reused the condition, so nothing has changed
             if condition.state == State.HELD and _is_held(condition, holds):
                 continue  # keep the logged state: the hold and its lifting get their own lines
             self._logged[condition.name] = condition
@@ -154,7 +157,7 @@ class StateLog:
 
 
 def _is_summarized(reason: str, count: int) -> bool:
-    """Return whether this many equal events are logged as one line."""
+    """Return whether ``count`` events with one reason are logged as a single summary line."""
     return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
 
 
@@ -191,7 +194,7 @@ class LifecycleLog:
         self._error_type: type[Exception] | None = None
 
     def log_leadership(self, leader: str, *, leads: bool) -> None:
-        """Log that this bridge has become the leader, or that it stands by for a known host."""
+        """Log that this bridge now leads, or that it stands by for the bridge on ``leader``."""
         if leads:
             self._log.info(Event.LEADS)
         elif leader:

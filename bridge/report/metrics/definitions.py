@@ -279,10 +279,10 @@ METRICS: tuple[Metric, ...] = tuple(
 """All metrics of this module."""
 
 STAGES = MIRRORED, FIRST_TASK, LAST_TASK = "mirrored", "first_task", "last_task"
-"""Values of ``stage``: the steps of a new version."""
+"""Values of the label ``stage``: the milestones in the rollout of a new version."""
 
 ROLL_OUTCOMES = BEGUN, CONVERGED, FAILED, WENT_BACK = "begun", "converged", "failed", "went_back"
-"""Values of the outcome of a roll."""
+"""Values of the label ``outcome`` of ``rolls_total``."""
 
 
 # Former names, which are released.

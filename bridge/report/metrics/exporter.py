@@ -64,7 +64,11 @@ LEADER_STALE_SECONDS = LEADER_LEASE_TTL * 2 / 3
 
 
 class Metrics:
-    """Measures one bridge. The cycles call ``observe``, the HTTP server calls ``page``."""
+    """The Prometheus metrics of one bridge.
+
+    The main loop calls ``observe`` after each cycle, and the HTTP server calls ``page`` for each
+    scrape.
+    """
 
     def __init__(self) -> None:
         disable_created_metrics()  # type: ignore[no-untyped-call]
@@ -135,7 +139,10 @@ class Metrics:
                 pass
 
     def _track_rotations(self, report: CycleReport) -> None:
-        """Record the stages reached by the versions that this process has mirrored."""
+        """Record when a new version reaches its first task, and when it has reached all tasks.
+
+        Only the versions that this process has mirrored are tracked.
+        """
         if not self._rotating or report.plan is None or report.world is None:
             return
         swarm = report.world.swarm
@@ -181,7 +188,11 @@ class Metrics:
         )
 
     def _leader_metrics(self, bridge_state: BridgeState, content_type: str) -> bytes:
-        """Return the metrics of the leader; empty if another bridge may lead."""
+        """Return the metrics that only the leader exports; empty if another bridge may lead.
+
+        During an outage of the swarm, any bridge exports the expiry times of its credentials
+        instead.
+        """
         if outage := bridge_state.vitals.outage:
             # The states are unknown now, but the alerts on expiries must still be able to fire.
             return _exposition(outage_gauges(outage), content_type)

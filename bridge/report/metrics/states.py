@@ -91,7 +91,7 @@ def state_metrics(
 
 def _is_unmapped(condition: Condition) -> bool:
     if condition.reason == Reason.HAND_MADE_IN_USE:
-        return not condition.kind  # only an entry gives a source type
+        return not condition.kind  # only a configured secret has a source type
     return not NOT_CONFIGURED.isdisjoint((condition.reason, condition.cause))
 
 
@@ -133,7 +133,11 @@ def _version_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFa
 def _lag_samples(
     instance: str, swarm: SwarmView, conditions: tuple[Condition, ...], lags: Lags
 ) -> Iterator[tuple[tuple[str, ...], float]]:
-    """Yield the lags of the newest versions. The swarm itself records when each was mirrored."""
+    """Yield the seconds that each secret's current version took to reach each stage.
+
+    The lag until mirroring comes from the Docker secret's creation time, so it survives a restart.
+    The later stages are known only if this process measured them.
+    """
     for condition in conditions:
         versions = swarm.versions_of(instance, condition.name)
         if not versions or versions[0].identity.version != condition.vault_version:
@@ -168,7 +172,7 @@ def _lease_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFami
 
 
 def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
-    """Yield the expiries of credentials while the swarm is away."""
+    """Yield the gauges of the credentials' expiry times while the swarm is unreachable."""
     certificates = {c.secret for c in outage.credentials if not (c.renewed or c.static)}
     expiries = (((name,), at) for name, at in outage.deadlines.items() if name in certificates)
     yield gauge(names.CERTIFICATE_EXPIRES, *expiries)
@@ -186,7 +190,10 @@ def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
 
 
 def _certificate_expiry(condition: Condition) -> float | None:
-    """Return the expiry of the running version's certificate, or the newest if no task has one."""
+    """Return when the certificate in use expires; None if the secret has no certificate.
+
+    If no task has a version of the secret, the newest certificate counts.
+    """
     # After a change of source, another kind of credential may have the same number.
     certificates = tuple(lease for lease in condition.leases if lease.serial)
     certificate = replace(condition, leases=certificates).running_lease

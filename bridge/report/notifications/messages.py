@@ -1,4 +1,4 @@
-"""Writes notifications: plain text, short enough for a phone, without any value."""
+"""Writes notifications as plain text that fits a phone and contains no secret value."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def problem_message(
     since: float,
     facts: CycleFacts,
 ) -> Message:
-    """Return the message for the problems with one cause, including the remedy.
+    """Return one message for all problems that share a cause, including the remedy.
 
     Args:
         descriptions: The problem's description for each affected secret or service.
@@ -121,7 +121,10 @@ def _secret_name(secret: str) -> str:
 
 
 def _lines(descriptions: Mapping[str, str]) -> list[str]:
-    """Return a line for each subject, or the description once if it is equal for all."""
+    """Return a line for each secret or service with its description, up to ``MAX_LINES``.
+
+    If several all have the same description, return that description and one line with their names.
+    """
     if len(descriptions) > 1 and len(set(descriptions.values())) == 1:
         return [next(iter(descriptions.values())), _name_list(sorted(descriptions))]
     lines = [f"{name}: {text}" if text else name for name, text in descriptions.items()]
@@ -138,7 +141,7 @@ def _name_list(names: Sequence[str]) -> str:
 def _remedy_lines(
     cause: str, subjects: Collection[ProblemSubject], facts: CycleFacts
 ) -> Iterator[str]:
-    """Yield the remedies, as ``status`` words them."""
+    """Yield a "To do" line for each distinct remedy, in the words that ``status`` uses."""
     if cause == SWARM_UNAVAILABLE:
         return
     secrets = list(dict.fromkeys(subject.secret for subject in subjects))
@@ -152,7 +155,12 @@ def _remedy_lines(
 
 
 def _step(reason: Reason, secret: str, name: str, service: str, facts: CycleFacts) -> str:
-    """Return a secret's next step if the problem is its own or follows from it; else the remedy."""
+    """Return what to do about one secret's problem with the given reason.
+
+    If the secret's condition has that reason or cause, the result is the secret's own next step.
+    That is also so for an expiring lease with a known cause. Otherwise it is the remedy for
+    ``reason``.
+    """
     condition = facts.conditions.get(secret)
     if condition is None:
         return remedy(reason, name, service, kind=facts.kinds.get(secret, ""))

@@ -23,7 +23,7 @@ SWARM_UNAVAILABLE = "SwarmUnreachable"
 """The cause if cycles fail because the swarm gives no usable answer."""
 
 DEADLINE_WARNING_SECONDS = 3600.0
-"""Seconds before its deadline from which an outage of the swarm endangers leases."""
+"""An outage of the swarm endangers leases once a credential expires within this many seconds."""
 
 _NOTICES_OF_DANGER = (Reason.FORCED_BY_EXPIRY, Reason.LEASE_UNSTABLE)
 _GLOBAL_REASONS = VAULT_UNAVAILABLE | {Reason.STATE_LOST, Reason.MANY_MISSING}
@@ -45,11 +45,12 @@ class ProblemSubject:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Problem:
-    """One problem, for as long as it lasts.
+    """A lasting problem, which compares equal from cycle to cycle until it is resolved.
 
     Attributes:
         cause: A ``Reason``, or ``SWARM_UNAVAILABLE``.
-        version: The newest version when a roll failed. A failure of another one is a new problem.
+        version: For a failed roll, the secret's newest version, so that the failure of a later
+            version is a new problem. Otherwise 0.
     """
 
     place: ProblemSubject
@@ -58,7 +59,7 @@ class Problem:
 
     @property
     def affects_all_secrets(self) -> bool:
-        """Whether its cause affects all secrets."""
+        """Whether the cause affects all secrets, as an outage of Vault or of the swarm does."""
         return self.cause == SWARM_UNAVAILABLE or self.cause in _GLOBAL_REASONS
 
     whole = affects_all_secrets  # released name
@@ -76,7 +77,7 @@ class OneOffEvent:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CycleFacts:
-    """The facts of a cycle, for all receivers.
+    """The results of one cycle from which the notifications of all receivers are derived.
 
     Attributes:
         at: When the cycle finished, seconds since the epoch.
@@ -88,7 +89,8 @@ class CycleFacts:
         rolling: Secrets that are being rolled, whose state may still change.
         kinds: Source type by secret name; the remedy may depend on it.
         first_end: A sentence naming the lease that expires first without renewals; empty if none.
-        outage: Whether the failure concerns leased credentials, which even a standby reports.
+        outage: Whether the swarm is unreachable while the bridge has leased credentials. Even a
+            standby reports that.
         conditions: The secrets' conditions by name, from which their next steps follow.
     """
 
@@ -106,7 +108,7 @@ class CycleFacts:
 
 
 def cycle_facts(report: CycleReport, instance: str) -> CycleFacts:
-    """Return the facts of a cycle."""
+    """Extract from a cycle's report what notifications need: its problems and one-off events."""
     conditions = report.plan.conditions if report.plan else ()
     return CycleFacts(
         at=report.at,
@@ -151,12 +153,16 @@ def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
 
 
 def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, str]:
-    """Return an outage as a hold, and also as a danger if that cannot wait for ``held_after``."""
+    """Return the problems that an outage of the swarm causes.
+
+    An outage is always a hold, which is reported only after ``held_after``. If a credential expires
+    soon, or the expiry times are unknown, it is also a danger to leases, which is reported at once.
+    """
     description = f"{error}. {describe_outage(outage)}"
     problems = {Problem(ProblemSubject(Topic.HELD, "", ""), SWARM_UNAVAILABLE): description}
     left = inf if outage.deadline is None else outage.deadline - now
     is_near = left < DEADLINE_WARNING_SECONDS or not outage.informed
-    # An election among the managers wakes nobody, unless the deadline cannot wait for it.
+    # Do not alert for a leader election among the managers, unless the deadline is too near.
     if is_near and (now - outage.since >= SWARM_ELECTION_TIMEOUT or left < SWARM_ELECTION_TIMEOUT):
         problems[Problem(ProblemSubject(Topic.LEASE_DANGER, "", ""), SWARM_UNAVAILABLE)] = (
             description
@@ -165,7 +171,11 @@ def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, st
 
 
 def _hold_problems(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Problem, str], ...]:
-    """Return the holds that need an operator. Many paths missing at once share one cause."""
+    """Return a problem and its message for each hold that needs an operator, or lease in danger.
+
+    Holds that ``failed`` covers are left out. If many paths vanish from Vault at once, they all get
+    the cause ``ManyMissing``, and thus one notification.
+    """
     failing = {(problem.place.secret, problem.place.service) for problem in failed}
     holds = [h for h in plan.holds if not (h.waits or _is_reported_as_failure(h, failing))]
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
@@ -174,7 +184,10 @@ def _hold_problems(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Probl
 
 
 def _stale_deploy_problems(plan: Plan) -> Iterator[tuple[Problem, str]]:
-    """Yield one problem for a service, however often a tool repeats the deploy."""
+    """Yield a problem for each secret and service with a stale deploy.
+
+    A repeated deploy yields an equal problem, so it is not reported again.
+    """
     for notice in plan.notices:
         if notice.reason == Reason.STALE_DEPLOY:
             subject = ProblemSubject(Topic.STALE_DEPLOY, notice.secret, notice.service)
@@ -200,7 +213,11 @@ def _service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
 
 
 def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:
-    """Return whether a hold is a failed roll, or follows from one on another service."""
+    """Return whether the notification of a failed roll covers a hold, which then needs none.
+
+    That is so if the held service itself has failed, or is held because the version failed on
+    another service.
+    """
     if hold.reason == Reason.LEASE_ENDING:
         return False  # the failure does not name the deadline
     if hold.reason == Reason.FAILED_ELSEWHERE:
@@ -211,7 +228,7 @@ def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) ->
 def _hold_problem(hold: Hold, *, many: bool) -> Problem:
     event = Topic.LEASE_DANGER if hold.reason.family == ReasonFamily.LEASE else Topic.HELD
     if hold.reason == Reason.RELEASE_ROLLED_BACK:
-        event = Topic.FAILED  # its team believes that the release is live
+        event = Topic.FAILED  # the service's team wrongly believes that its release is live
     cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
     return Problem(ProblemSubject(event, hold.secret, hold.service), cause)
 

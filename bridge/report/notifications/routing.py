@@ -1,5 +1,8 @@
 """Decides which messages a receiver gets, from a cycle and from its earlier notifications.
 
+Say that `db_v2` fails on `api`. The receiver gets one message, however many cycles show the
+failure. Once `db_v3` has been rolled out successfully, it gets *recovered*. The rules are:
+
 - There is *one message for each change and cause*, which names all secrets with that cause.
   Further secrets follow in another message, after ``min_interval``. If the cause is Vault or the
   swarm as a whole, there is no further message.
@@ -8,14 +11,15 @@
   ``held_after``. The previous leader has usually reported them, and a bridge that restarts
   repeatedly must not report them each time. If they are resolved earlier, they are presumed
   reported and *recovered* follows, since an alert may be open. An inherited hold is not presumed
-  reported, since it may never have been due. An expiring credential never waits.
+  reported, since it may never have lasted for ``held_after``. An expiring credential is always
+  reported at once.
 - *Recovered* follows a reported problem once it is resolved and its secret is not rolling. If the
   cause persists elsewhere, it waits for ``min_interval``, so that one message covers many. If the
   cause is a whole server, it waits until the server is back for all secrets.
 - A vanished lease is replaced at once, so no cycle may show it as a problem. Its message opens an
   incident all the same, and *recovered* follows the rollout of the replacement.
 - Only the leader sends, except that every bridge reports the deadline in an outage of the swarm.
-- A roll that fails again on a newer version is another change.
+- A roll that fails again on a newer version gets another message.
 - If the clock is set back, times in the future count as now, so that nothing waits for hours.
 
 The module is pure. If its state is lost, it behaves like a process that has just become the leader.
@@ -53,7 +57,8 @@ class ReceiverState:
         over: When each reported subject recovered, until the recovery is reported.
         sent: When the last message for each event and cause was sent.
         happened: One-off events that are not reported yet.
-        partly_recovered: Whether the last *recovered* left problems open, so that another is due.
+        partly_recovered: Whether problems were still open at the last *recovered* message, so that
+            another such message must follow.
     """
 
     began: float | None = None
@@ -74,7 +79,7 @@ INITIAL_RECEIVER_STATE = ReceiverState()
 def messages_of(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[tuple[Message, ...], ReceiverState]:
-    """Return the messages for a cycle, and the receiver's new state."""
+    """Return the messages that a receiver gets after a cycle, and the receiver's new state."""
     former = _activated_by_outage(_clamp_times(former, facts.at), facts)
     problems: Mapping[Problem, str] = facts.troubles
     rolling: Collection[str] = facts.rolling
@@ -107,7 +112,11 @@ def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
 
 
 def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: CycleFacts) -> ReceiverState:
-    """Return the state with the inherited problems, including the losses that are being mended."""
+    """Mark the current problems as inherited, because this process has just become the leader.
+
+    A credential that no longer works counts as inherited too, if its replacement is being rolled
+    out.
+    """
     inherited = set(state.since)
     for name in _secrets_with_lost_credential(facts) & facts.rolling:
         if receiver.concerns(name):
@@ -118,14 +127,20 @@ def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: CycleFacts) 
 
 
 def _activated_by_outage(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
-    """Let a standby send like a leader in an outage: no leader may be left to report it."""
+    """Let a standby notify like a leader during an outage of the swarm.
+
+    There may be no leader left to report the outage.
+    """
     return replace(state, began=facts.at) if facts.outage and state.began is None else state
 
 
 def _outage_recovery_messages(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[Message, ...]:
-    """Return the end of an outage that this bridge has reported, now that another one leads."""
+    """Return the *recovered* message for an outage of the swarm that this bridge has reported.
+
+    This is for a bridge that stands by after the outage, and so sends no other messages.
+    """
     causes = {p.place: (p.cause,) for p in sorted(former.told) if p.cause == SWARM_UNAVAILABLE}
     if not causes or Topic.RECOVERED not in receiver.events:
         return ()
@@ -159,7 +174,7 @@ def _record_problems(
         if _is_notified_at_once(receiver, problem)
     }
     presumed = (former.presumed & former.told) | (resolved - former.told)
-    # Back before its recovery was sent, so nobody may know of it yet.
+    # A problem that was only presumed reported has returned, so it may still need a message.
     recurring = presumed & problems.keys()
     return replace(
         former,
@@ -179,7 +194,11 @@ def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
 
 
 def _record_resolved(state: ReceiverState, rolling: Collection[str], at: float) -> ReceiverState:
-    """Record which reported subjects have recovered, and forget those whose problem is back."""
+    """Record when each secret or service with a reported problem has recovered.
+
+    A secret that is still rolling has not recovered yet, unless the cause affected all secrets. A
+    recovery is dropped if a problem returns before the recovery was reported.
+    """
     present = {problem.place for problem in state.since}
     resolved = {subject: since for subject, since in state.over.items() if subject not in present}
     for problem in state.told:
@@ -248,7 +267,11 @@ def _notify_recoveries(
 
 
 def _unresolved(receiver: Receiver, state: ReceiverState) -> set[ProblemSubject]:
-    """Return the subjects with an open or imminent incident, including inherited ones."""
+    """Return the secrets and services for which the receiver's incident must stay open.
+
+    Their problem is reported already, is about to be reported, or was inherited from the previous
+    leader.
+    """
     pending = (
         problem
         for problem in state.since

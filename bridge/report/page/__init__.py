@@ -21,7 +21,7 @@ from bridge.report.page.summary import banners, bridge_facts, headline, reason_c
 from bridge.report.page.view import Attention, PageView, Query, ReasonCount, Row, Section, Severity
 
 ALL_DETAILS = 40
-"""Maximum number of rows for which all details are included; beyond it, only requested ones are."""
+"""Up to this many rows, the page has each row's details; above it, only those of opened rows."""
 
 _TITLES = {
     Attention.NEEDS: "Needs attention",
@@ -30,11 +30,15 @@ _TITLES = {
     Attention.CURRENT: "Current",
 }
 _MIN_ROWS_FOR_CAUSES = 4
-"""Number of rows from which a section counts their reasons in its heading."""
+"""A section with at least this many rows shows in its heading how many have each reason."""
 
 
 def page_of(bridge_state: BridgeState, query: Query) -> PageView:
-    """Return the whole page: the worst secrets first, and equals in the configuration's order."""
+    """Return the content of the status page.
+
+    The secrets in the worst state come first. Secrets in the same state keep the configuration's
+    order.
+    """
     report = bridge_state.seen
     context = RowContext.of(bridge_state)
     conditions = (
@@ -105,6 +109,6 @@ def read_query(text: str) -> Query:
 
 
 def matching(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
-    """Return the rows that contain every word of the search, whatever their standing."""
+    """Return the rows that contain every word of the search, ignoring the filter by section."""
     words = query.text.lower().split()
     return tuple(row for row in rows if all(word in row.search_text for word in words))

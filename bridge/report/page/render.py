@@ -41,7 +41,7 @@ def status_page(bridge_state: BridgeState) -> HttpResponse:
 
 
 def render_page(view: PageView) -> str:
-    """Return the document. Every text of the view is escaped."""
+    """Return the status page as HTML, with every text of the view escaped."""
     return _template().render(
         page=view,
         style=Markup(_resource("page.css")),  # noqa: S704 - our own file
@@ -52,7 +52,7 @@ def render_page(view: PageView) -> str:
 
 @cache
 def headers() -> Mapping[str, str]:
-    """Return the headers of the page. They allow only its own style and script."""
+    """Return the page's security headers, which allow only the page's own style and script."""
     policy = (
         "default-src 'none'",
         f"style-src '{_hash(_resource('page.css'))}'",

@@ -1,5 +1,6 @@
-"""The last rotations of a secret, and their timeline: lanes for versions, bands for overlaps.
+"""Builds the list of a secret's latest rotations for the status page, and their timeline.
 
+The timeline has a horizontal lane for each version, and a band where two versions overlap in time.
 Events are minutes or months apart, so distances on the axis grow with the logarithm of the time.
 """
 
@@ -44,7 +45,7 @@ def rotations_of(
 
 
 def _steps(versions: Sequence[SecretVersion], in_use: Collection[str]) -> Iterator[LiveVersions]:
-    """Yield a step whenever a version goes into or out of use, oldest first.
+    """Yield the set of versions in use, for each time at which that set changed, oldest first.
 
     Version numbers may repeat, so versions are identified by their index.
     """
@@ -105,7 +106,7 @@ _MIN_STEP = 1.2
 
 _LETTER_WIDTH = 7.5
 _LONGEST_LABEL = 22
-"""Width of a letter in a lane's label, and the most letters. The table has the whole name."""
+"""Maximum number of letters in a lane's label. The table of rotations has the whole name."""
 
 _TICK_WIDTH = 74.0
 """Width of a tick's label."""

@@ -41,7 +41,7 @@ _LOW_LEASE_SHARE = 0.2
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RowContext:
-    """The input of all rows.
+    """The configuration and the observed state from which the page's rows are built.
 
     Attributes:
         secrets: The configured secrets by name.
@@ -58,7 +58,7 @@ class RowContext:
 
     @classmethod
     def of(cls, bridge_state: BridgeState) -> RowContext | None:
-        """Return the scene of the latest cycle as the leader; None if there is no such cycle."""
+        """Return the context from this bridge's latest cycle as the leader; None without one."""
         world = bridge_state.seen.world if bridge_state.seen else None
         if world is None:
             return None
@@ -118,7 +118,11 @@ def _vault_name(condition: Condition) -> VersionName | None:
 
 
 def _quarantine_note(condition: Condition, context: RowContext) -> str:
-    """Describe a quarantined newest version. It counts as rolled back only once no task has it."""
+    """Return a note such as "v2 failed, rolled back" if the newest version is quarantined.
+
+    The note says "rolled back" only once no task has the version. It is empty for a synced secret,
+    and if Vault's current version is a different one.
+    """
     if condition.state == State.SYNCED:
         return ""
     newest = next(iter(without_adoption_marks(context.versions_of(condition.name))), None)
@@ -178,7 +182,8 @@ def _is_shown_in_banner(condition: Condition, context: RowContext) -> bool:
 def _is_current(condition: Condition, context: RowContext) -> bool | None:
     """Return whether every service is on Vault's current version; None if that is not known.
 
-    A service that gets its first version refers to it before its tasks have it.
+    The specs alone do not decide this: in a service's first rollout, its spec names the version
+    while its tasks still have none.
     """
     version = condition.vault_version
     if condition.reason in NOT_CONFIGURED or version is None:
@@ -196,7 +201,7 @@ def _is_current(condition: Condition, context: RowContext) -> bool | None:
 
 
 def _has_task_without_secret(condition: Condition, context: RowContext) -> bool:
-    """Return whether a live task of the secret's services has no version of it."""
+    """Return whether one of the secret's services has a live task with no version of the secret."""
     services = (context.world.swarm.service_by_name.get(s.name) for s in condition.services)
     counts = (
         count
@@ -229,7 +234,7 @@ def _service_details(
 
 
 def _task_counts(name: str, service: Service, context: RowContext) -> tuple[TaskCount, ...]:
-    """Return the live tasks of a service by their version, newest first."""
+    """Count a service's live tasks by the version of the secret that they have, newest first."""
     names = {version.id: version.name for version in context.versions_of(name)}
     running: Counter[VersionName | None] = Counter()
     others: Counter[VersionName | None] = Counter()
@@ -259,10 +264,10 @@ def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, i
 
 
 def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
-    """Return the remaining lifetime of the running version's credential, if nobody renews it.
+    """Return the bar that shows how long the credential in use stays valid without a renewal.
 
     For a lease, the full bar is the duration that the last renewal granted. For the password of a
-    static role, it is the time between two rotations.
+    static role, it is the time between two rotations. The result is None if no expiry is known.
     """
     lease = condition.running_lease
     if lease is None or lease.lease_ends is None:
@@ -279,7 +284,7 @@ def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
 
 
 def _full_duration(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
-    """Return the credential's full duration in seconds; 0 if unknown."""
+    """Return the seconds that a full lifetime bar stands for; 0 if unknown."""
     if lease.static:
         created = parse_seconds(version.identity.created)
         return (lease.lease_ends or 0.0) - created if created else 0.0

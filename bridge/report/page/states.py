@@ -17,7 +17,7 @@ _PROGRESS: dict[str, str] = {
     Reason.ALIAS_SWITCHING: "Updating the alias",
     Reason.GOING_BACK: "Rolling back",
 }
-"""The reasons of an ordinary rotation. Any other keeps the name that the reference lists."""
+"""Plain phrases for the reasons of an ordinary rotation. Other reasons are shown by their name."""
 
 _STATES: dict[str, str] = {
     State.SYNCED: "Up to date",
@@ -28,17 +28,17 @@ _STATES: dict[str, str] = {
 
 
 def plain_reason(reason: str) -> str:
-    """Return the words for a reason."""
+    """Return a reason's plain phrase, such as "Updating", or its name if it has no phrase."""
     return _PROGRESS.get(reason, reason)
 
 
 def needs_lookup(reason: str) -> bool:
-    """Return whether a reason says more than ``plain_state``."""
+    """Return whether a reason has no plain phrase, so that the page also shows its name."""
     return reason not in _PROGRESS
 
 
 def plain_state(service: ServiceCondition) -> str:
-    """Return what is happening to a service."""
+    """Return a service's state as a plain phrase, such as "Watching new tasks" or "On hold"."""
     if (service.state, service.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
         return "Unhealthy"
     if (service.state, service.reason) == (State.SYNCED, Reason.HAND_MADE_IN_USE):

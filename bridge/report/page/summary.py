@@ -73,7 +73,11 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
 
 
 def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
-    """Count each secret once, by its section, so that the figures are those of the filters."""
+    """Return the headline that counts the secrets, such as "3 of 5 secrets are current".
+
+    Each secret counts once, by its section, so that the figures match those of the page's filters.
+    If Vault cannot be used, the headline says that instead, and the counts follow below it.
+    """
     counts = Counter(row.standing for row in rows)
     if leader_report.world is not None and vault_problem_message(leader_report.world.vault):
         return _vault_headline(leader_report.world, _counts_sentence(counts))
@@ -154,7 +158,7 @@ _MOST_DEADLINES = 10
 
 
 def _deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
-    """Yield the earliest deadlines for the swarm's return."""
+    """Yield a banner for each credential that expires first while the swarm is unreachable."""
     earliest = sorted((at, name) for name, at in outage.deadlines.items())[:_MOST_DEADLINES]
     for at, name in earliest:
         when = f"ends {relative_time(at - now)}" if at > now else f"ended {ago(now - at)}"
@@ -191,7 +195,7 @@ def _credential_banners(expires: float | None, now: float) -> Iterator[Banner]:
 
 
 def bridge_facts(bridge_state: BridgeState) -> Iterator[Fact]:
-    """Yield the facts about the bridge and its servers, each with its time."""
+    """Yield the page's status lines: the bridge's role, and when it read Vault and the swarm."""
     vitals, leader_report = bridge_state.vitals, bridge_state.seen
     holder = bridge_state.report.holder if bridge_state.report else None
     host = f" on {holder.host}" if holder and not vitals.leader else ""

@@ -27,7 +27,7 @@ class Attention(StrEnum):
 
 
 class Severity(StrEnum):
-    """A severity. Each has its own shape as well as its colour."""
+    """The severity of a headline or banner. Each severity has its own icon as well as a colour."""
 
     GOOD = "good"
     MOVES = "moves"
@@ -36,7 +36,7 @@ class Severity(StrEnum):
 
 
 class StatusSymbol(StrEnum):
-    """The symbol of a secret or a service; the worst first."""
+    """The status icon of a secret or a service. The members are listed worst first."""
 
     DEGRADED = "degraded"
     HELD = "held"
@@ -46,7 +46,7 @@ class StatusSymbol(StrEnum):
 
     @property
     def rank(self) -> int:
-        """The position in a list that begins with the worst."""
+        """The sort key that puts the worst status first."""
         return _RANKS[self]
 
 
@@ -54,7 +54,7 @@ _RANKS = {symbol: rank for rank, symbol in enumerate(StatusSymbol)}
 
 
 def service_symbol(service: ServiceCondition) -> StatusSymbol:
-    """Return the symbol of a service. An unhealthy one gets no tick, whatever its version."""
+    """Return a service's status icon. A failing service is degraded even on the right version."""
     # The released class `Dot` has no reason and no failure.
     if getattr(service, "reason", None) == Reason.SERVICE_UNHEALTHY:
         return StatusSymbol.DEGRADED
@@ -70,8 +70,8 @@ class LifetimeBar:
     Attributes:
         ends: When the credential expires.
         left: The remaining share, from 0 to 1; None if the full duration is unknown.
-        low: Whether little is left.
-        static: Whether the credential is a static role's password, which Vault rotates then.
+        low: Whether so little of a lease is left that the page highlights the bar.
+        static: Whether it is a static role's password, which Vault rotates at ``ends``.
         noun: The word for the thing that expires; unused for a static role.
     """
 
@@ -84,7 +84,7 @@ class LifetimeBar:
 
 @dataclass(frozen=True, slots=True)
 class TaskCount:
-    """The tasks of a service with one version.
+    """The number of a service's live tasks that have one particular version of a secret.
 
     Attributes:
         version: None for tasks without a version of the secret.
@@ -100,7 +100,9 @@ class TaskCount:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceDetails:
-    """One service of a secret. Any other attribute is read from its condition.
+    """The details that the page shows for one service of a secret.
+
+    An attribute that this class lacks is read from ``condition``.
 
     Attributes:
         tasks: Its live tasks by version, newest first.
@@ -131,8 +133,8 @@ class Rotation:
         ended: When it became unused, or its credential expired or was revoked.
         both: The overlap: when this version and the previous one were both valid, or both in use.
         aside: Whether it is quarantined, for all services or for one.
-        unchanged: Whether its content is not new, so that it is no rotation.
-        oldest_file: The file that decides this; None without ``files``.
+        unchanged: Whether the version repeats earlier content, and so is not a real rotation.
+        oldest_file: The file whose content is the oldest; None without ``files``.
     """
 
     version: int
@@ -153,7 +155,7 @@ class Rotation:
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """A part of a lane that starts at ``x``; ``look`` is its CSS class."""
+    """A bar in a timeline's lane, for one phase of a version; ``look`` is its CSS class."""
 
     x: float
     width: float
@@ -193,7 +195,10 @@ class Tick:
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """The drawn rotations of a secret, in units of its own box. Quiet periods are drawn shorter."""
+    """The drawing of a secret's rotations, in SVG units.
+
+    The time axis is not linear: long periods without an event are compressed.
+    """
 
     width: float
     height: float
@@ -228,10 +233,10 @@ class Details:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Row:
-    """One secret.
+    """The status page's row for one secret.
 
     Attributes:
-        standing: The section that it is in.
+        standing: The section of the page that shows the row.
         is_current: Whether every service is known to be on Vault's current version; None if that
             version is not known.
         vault_version: None if Vault gave no answer.
@@ -267,7 +272,7 @@ class Row:
 
     @property
     def symbol(self) -> StatusSymbol:
-        """The symbol. A secret that is synced but overdue gets no tick."""
+        """The row's status icon. A synced secret that is overdue gets the icon for overdue."""
         if self.overdue and self.state == State.SYNCED:
             return StatusSymbol.OVERDUE
         return StatusSymbol(self.state.lower())
@@ -283,7 +288,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class ReasonCount:
-    """A reason that several secrets of a section have."""
+    """A reason, and how many secrets in a section of the page have that reason."""
 
     reason: str
     count: int
@@ -291,10 +296,10 @@ class ReasonCount:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Section:
-    """The secrets with one standing.
+    """One section of the page, such as "Needs attention", with the rows of its secrets.
 
     Attributes:
-        count: Number of secrets with this standing, including those that the query hides.
+        count: Number of secrets in this section, including those that the query hides.
     """
 
     standing: Attention
@@ -316,7 +321,7 @@ class Banner:
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """One fact about the bridge, with its time."""
+    """A status line about the bridge, Vault or the swarm; ``at`` is when it was observed."""
 
     name: str
     text: str
@@ -329,7 +334,7 @@ class Query:
 
     Attributes:
         text: Each of its words must be in the name of the secret, of a service, or in the reason.
-        standing: None for all.
+        standing: The only section to show; None for all sections.
         open: Names of the secrets whose details are requested.
     """
 

@@ -65,7 +65,9 @@ def _lines(rules: tuple[Rule, ...]) -> Iterator[str]:
 
 @dataclass(frozen=True, slots=True)
 class VaultWrite:
-    """One write, as ``vault write`` accepts it. All values are text, which Vault parses.
+    """The path and fields of one ``vault write`` command.
+
+    All values are text, which Vault parses.
 
     Attributes:
         path: The API path.
@@ -85,7 +87,7 @@ class VaultWrite:
         return encode.shell("vault", "write", self.path, *(f"{k}={v}" for k, v in self.fields))
 
     def differing_fields(self, stored: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the fields that have another value in Vault."""
+        """Return the names of the fields whose value in Vault differs from this write's."""
         return tuple(
             key for key, value in self.fields if not _equals_stored(key, value, stored.get(key))
         )
@@ -99,9 +101,13 @@ def _tokens(hcl: str) -> list[str]:
 
 
 def _equals_stored(key: str, wanted: str, stored: object) -> bool:
-    """Return whether Vault has the written value; it may store a list, number or boolean."""
+    """Return whether a field's value in Vault equals the text that would be written.
+
+    Vault may store the text as a list, a number or a boolean. Policies are compared without their
+    comments and white space.
+    """
     if key == "policy" and isinstance(stored, str):
-        return _tokens(wanted) == _tokens(stored)  # another release may have worded the comments
+        return _tokens(wanted) == _tokens(stored)  # comments may differ between releases
     if isinstance(stored, bool):
         return wanted == str(stored).lower()
     if isinstance(stored, list):

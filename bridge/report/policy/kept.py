@@ -1,7 +1,10 @@
-"""The rules that credentials in the swarm still need after their entry was removed or changed.
+"""Finds the policy rules that existing credentials need after a change of the configuration.
 
-They follow from labels, which the bridge itself can write. So the rules that read a value, issue
-a credential or rotate a password are left out.
+Say that `db` is removed from the configuration while a service still uses its database credential.
+The bridge must still be allowed to renew and revoke that lease.
+
+These rules are derived from labels in the swarm, which the bridge itself can write. So that it
+cannot widen its own rights, no rule here reads a value, issues a credential or rotates a password.
 """
 
 from __future__ import annotations
@@ -25,7 +28,10 @@ _ROLE_PATHS = re.compile(r".+/(roles?|static-roles|issuer)/[^/]+|sys/mounts/.+/t
 def still_needed_rules(
     desired: Desired, vault: VaultSettings, swarm: SwarmView
 ) -> dict[str, tuple[Rule, ...]]:
-    """Return the rules that the configuration's own lack, by the Docker secret that needs them."""
+    """Return the rules that existing credentials need, but the configuration's policy lacks.
+
+    The keys are the names of the Docker secrets that hold those credentials.
+    """
     granted = {rule.path for rule in all_bridge_rules(desired, vault)}
     configured = {secret.name: secret.source for secret in desired.secrets}
     by_name = {}
@@ -34,7 +40,7 @@ def still_needed_rules(
         if version.instance != desired.instance or source.namespace != vault.namespace:
             continue
         if source.leased and configured.get(version.secret) == source:
-            continue  # its entry decides, as on `revoke`
+            continue  # the configuration decides its rules, for example through `revoke`
         needed = _rules_of_credential(version, vault)
         if lacking := tuple(r for r in needed if r.path not in granted and not r.problem):
             by_name[version.docker_name] = lacking

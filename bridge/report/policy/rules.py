@@ -58,11 +58,14 @@ def own_token_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
 
 
 def source_rules(source: Source) -> tuple[Rule, ...]:
-    """Return the rules for a source; the first one is only for reading versions."""
+    """Return the policy rules that the bridge needs for a source.
+
+    The first rule alone is enough to read the source's versions.
+    """
     rules = kind_of(source).rules(source)
     if "*" in str(source):
         return rules
-    # No configured name has a `*`, so the kind has added it on purpose, as for a tree.
+    # No configured name has a `*`, so the source type added it as a glob, as for a tree.
     return tuple(replace(rule, glob=True) if rule.path.endswith("*") else rule for rule in rules)
 
 
@@ -70,7 +73,7 @@ _CREATE = "auth/token/create/"
 
 
 def lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the additional rules for leased credentials: for their leases and their custody."""
+    """Return the policy rules for managing leases and their custody tokens."""
     create: tuple[Rule, ...] = ()
     if vault.custody:
         path = f"{_CREATE}{vault.custody.token_role}"
@@ -129,7 +132,11 @@ def token_role_command(vault: VaultSettings) -> str:
 
 
 def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the lease rules that a configuration needs: without tokens if others create them."""
+    """Return the rules for leases that a configuration needs; empty if it has no leases.
+
+    If only a pipeline issues credentials, the bridge does not get the right to create custody
+    tokens.
+    """
     if creds_rules(desired):
         return lease_rules(vault)
     if not any(secret.content.lease for secret in desired.secrets):
@@ -143,7 +150,7 @@ def existing_lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
 
 
 def creds_rules(desired: Desired) -> tuple[Rule, ...]:
-    """Return the rules for a custody token: only to create a credential."""
+    """Return the policy rules that a custody token needs to issue the configured credentials."""
     sources = dict.fromkeys(secret.source for secret in desired.secrets)
     return tuple(rule for source in sources for rule in kind_of(source).custody_rules(source))
 
@@ -151,7 +158,7 @@ def creds_rules(desired: Desired) -> tuple[Rule, ...]:
 def all_bridge_rules(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> tuple[Rule, ...]:
-    """Return all rules for the bridge's token with a configuration, each path once, in order.
+    """Return all policy rules that the bridge's token needs, without duplicates.
 
     Args:
         kept: Further rules, for credentials in the swarm: see ``still_needed_rules``.
@@ -189,9 +196,10 @@ def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
 def policy_parts(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> dict[str, str]:
-    """Return the policies of the bridge's token by name: one, unless that is too large for Vault.
+    """Return the HCL of the policies for the bridge's token, by policy name.
 
-    Raises ``InexpressiblePolicy``.
+    There is one policy, unless it is too large for Vault and must be split. Raises
+    ``InexpressiblePolicy``.
     """
     rules = all_bridge_rules(desired, vault, kept)
     parts = split_into_policies(rules)
@@ -209,7 +217,10 @@ def reader_policy_name(vault: VaultSettings) -> str:
 
 
 def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
-    """Return the reader's policies by name, like ``policy_parts``; empty without a status."""
+    """Return the HCL of the policies for reading the status in Vault, by policy name.
+
+    A policy that is too large for Vault is split. The result is empty without ``vault.status``.
+    """
 
     def header(name: str) -> list[str]:
         return [
@@ -261,7 +272,10 @@ def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
 
 
 def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the policy for custody tokens, including a pipeline's; empty if there are none."""
+    """Return the HCL of the policy for custody tokens; empty if no such tokens are used.
+
+    The policy also covers the custody tokens that a pipeline creates.
+    """
     pipelines = (s.content.lease.role for s in desired.secrets if s.content.lease)
     pipeline_rules = (rule for role in pipelines for rule in kind_of(role).custody_rules(role))
     rules = dict.fromkeys((*creds_rules(desired), *pipeline_rules))
@@ -318,7 +332,7 @@ def setup_commands(
 
 
 def enable_commands(vault: VaultSettings) -> tuple[str, ...]:
-    """Return the command that enables AppRole unless Vault has it; none for other methods."""
+    """Return the shell command that enables AppRole if Vault lacks it; none for other logins."""
     if not vault.auth.secret_id:
         return ()
     mount = vault.auth.mount
@@ -344,10 +358,10 @@ def _custody_commands(vault: VaultSettings) -> tuple[str, str]:
 
 
 def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
-    """Return the writes that ``commands`` performs, in order; with AppRole also its mount.
+    """Return the Vault writes that ``setup_commands`` performs, in order.
 
-    The roles of other methods are not included, since the configuration does not define who may use
-    them.
+    With AppRole they include the auth mount and the bridge's role. The roles of other login methods
+    are not included, since the configuration does not define who may use them.
     """
     by_name = policies(desired, vault)
     vault_writes = [
@@ -376,7 +390,7 @@ def login_role(vault: VaultSettings) -> str:
 def _login_fields(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> dict[str, str]:
-    """Return the fields that the bridge's role needs with any method."""
+    """Return the fields of the Vault role that the bridge logs in as, for any auth method."""
     # Without a custody token role, the bridge's own logins own the leases and must not expire.
     is_periodic = bool(creds_rules(desired)) and vault.custody is None
     return {

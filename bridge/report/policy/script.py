@@ -1,6 +1,7 @@
 """Writes the shell script that sets up Vault for a configuration: `vault-bridge policy --commands`.
 
-It never takes a role away from another bridge: that one would lose its rights at its next login.
+Without `--force`, the script stops if a role exists with other policies. The role may belong to
+another bridge, which would lose its rights at its next login.
 """
 
 from __future__ import annotations
@@ -96,7 +97,11 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
 
 
 def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
-    """Yield the path of each role that is written, and its field with the policy in it."""
+    """Yield the path of each role that the script writes, with the arguments for ``check_role``.
+
+    The arguments are one string: the role's field that lists policies, and the policy that it must
+    list.
+    """
     if vault.custody and creds_rules(desired):
         path = f"auth/token/roles/{vault.custody.token_role}"
         yield path, f"allowed_policies {custody_policy_name(vault)}"
@@ -121,7 +126,10 @@ def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iter
 
 
 def shared_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
-    """Yield advice for a bridge that still uses the policy name shared by all instances."""
+    """Yield script comments on how to keep the default policy name, if the bridge has that now.
+
+    They appear only if the policy is named after the instance, and that name is not the default.
+    """
     if vault.policy == name_in_vault(instance) != DEFAULT_NAME_IN_VAULT:
         yield (
             f"# If this bridge already uses the policy {DEFAULT_NAME_IN_VAULT}, set `vault.policy: "

@@ -16,9 +16,10 @@ class AliasLine:
 
     Attributes:
         file: Which of the secret's ``files`` it holds; None without ``files``.
-        version: None for a hand-made value that is no version.
+        version: The version that the alias holds; None for a hand-made value that matches none.
         services: Names of the services whose spec names it, sorted.
-        restarts: Names of the services that the next deploy moves back to it, sorted.
+        restarts: Names of the services that the next deploy restarts, by moving them from a
+            versioned Docker secret back to the alias; sorted.
     """
 
     name: str
@@ -52,7 +53,7 @@ class AliasLine:
 
 
 def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, ...]:
-    """Return the aliases of one secret by name, also those that are no longer configured."""
+    """Return a secret's aliases sorted by name, including those that are no longer configured."""
     lines = []
     for alias in sorted(swarm.aliases_of(instance, name), key=lambda alias: alias.name):
         version = swarm.version_by_id.get(alias.version_id or "")
@@ -70,7 +71,11 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
 
 
 def next_deploy_restarts(name: str, swarm: SwarmView, instance: str) -> list[str]:
-    """Return the names of the services that a deploy moves back to any alias of a secret."""
+    """Return the names of the services that the next deploy restarts because of a secret's aliases.
+
+    The deploy moves them from a versioned Docker secret back to the alias that the stack file
+    names.
+    """
     lines = alias_lines(name, swarm, instance)
     return sorted({service for line in lines for service in line.restarts})
 

@@ -25,17 +25,20 @@ def exit_code(plan: Plan | Forecast) -> Exit:
 
 
 def sync_exit_code(plan: Plan) -> Exit:
-    """Return the exit code of ``sync``, which only warns of what the next deploy may cure."""
+    """Return the exit code of ``sync``, which ignores hand-made secrets that are still in use.
+
+    The next deploy may replace those secrets, so they are only a warning.
+    """
     return exit_code(replace(plan, holds=_without_hand_made_holds(plan.holds)))
 
 
 def _without_hand_made_holds(holds: Iterable[Hold]) -> tuple[Hold, ...]:
-    # Pipelines run `plan` and `sync` first, so their failure would keep that deploy from coming.
+    # Pipelines run `plan` and `sync` first, and a failure would block the deploy that fixes this.
     return tuple(hold for hold in holds if hold.reason != Reason.HAND_MADE_IN_USE)
 
 
 def _failures(plan: Plan) -> Iterator[Reason]:
-    """Yield why services fail."""
+    """Yield the reason of each failure: invalid credentials, degraded secrets, failing services."""
     for condition in plan.conditions:
         if condition.has_lost_credential:
             yield Reason.CREDENTIAL_ENDED  # logins fail until the replacement has arrived
@@ -76,7 +79,7 @@ def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
 
 
 def _without_rolled_back(condition: Condition) -> Condition:
-    """Return a condition with only the services that did not follow a rollback."""
+    """Return the condition with only the services that failed to roll back, or are held from it."""
     services = (s for s in condition.services if s.state in (State.HELD, State.DEGRADED))
     expected = (Reason.SET_ASIDE, Reason.HAND_MADE_IN_USE)
     remaining = tuple(service for service in services if service.reason not in expected)

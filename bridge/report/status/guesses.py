@@ -1,4 +1,4 @@
-"""Warns where ``status`` calls a value unused only because it takes a service for a worker."""
+"""Warns where ``status`` calls a value unused only because a service seems to be a worker."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from bridge.report.vault_status.obstacles import guessed_worker_notes
 def guessed_worker_warnings(
     conditions: Iterable[Condition], desired: Desired, swarm: SwarmView
 ) -> Iterator[str]:
-    """Yield the caveat of ``wait`` for each secret that has unused versions."""
+    """Yield a warning for each service that is only guessed to be a worker, as ``wait`` does.
+
+    Only secrets with unused versions are covered, since somebody might revoke those values.
+    """
     if not desired.rollout.guesses_workers:
         return
     for name in (c.name for c in conditions if c.unused or c.unused_names):

@@ -1,6 +1,6 @@
-"""Lists the marks on a secret in the swarm: operators' requests, and the bridge's findings.
+"""Lists the notes that the swarm stores about a secret, such as pauses, approvals and quarantines.
 
-The status page and `status NAME` show the same list.
+The status page and `status NAME` show the same list, as "Marks".
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Mark:
 
 
 def marks_of(name: str, versions: Iterable[SecretVersion], swarm: SwarmView) -> tuple[Mark, ...]:
-    """Return the marks of one secret: operators' first, then those of its versions."""
+    """Return the stored notes about a secret: first on the whole secret, then on each version."""
     return (*_operator_marks(name, swarm), *_version_marks(versions, swarm))
 
 

@@ -1,4 +1,4 @@
-"""Writes each cause of the secrets' states once, with its next steps below it."""
+"""Writes the messages below the table of ``status``: each cause once, with its next steps."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class _Message:
 
     @property
     def needs_action(self) -> bool:
-        """Whether a next step belongs to the message."""
+        """Whether the secret's next steps may be printed below this message."""
         if Reason.WISHED in (self.secret.reason, self.secret.cause):
             return False  # the step might repeat the pending request
         if State.ROLLING in (self.state, self.secret.state):
@@ -68,18 +68,19 @@ def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -
 
 
 def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
-    """Like ``message_and_step_lines``, with a line for each step."""
+    """Yield the messages about one secret, with each next step on a line of its own."""
     return _message_lines(_all_messages([condition], holds), _one_to_a_line)
 
 
 _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_BUSY)
-"""Reasons that have steps, but belong to a healthy rotation while their state is ``Rolling``."""
+"""Reasons that count as normal progress in the state ``Rolling``, although they have next steps."""
 
 
 def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> Iterator[str]:
-    """Like ``message_and_step_lines``, but shorter.
+    """Yield the messages and next steps of many secrets, shortened for the overview of ``status``.
 
-    It has only the first step, and one message on a secret's progress.
+    Each secret gets only its first step, and at most one message on the normal progress of its
+    rollout.
     """
     messages = []
     with_progress = set()
@@ -94,7 +95,7 @@ def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> It
 
 
 _StepLayout = Callable[[list[str], str], list[str]]
-"""Turns the sentences of a secret's steps into lines, given the word for the secret."""
+"""Lays out the sentences of a secret's steps as lines, given the secret's name or a placeholder."""
 
 
 def _in_one_line(sentences: list[str], _name: str) -> list[str]:
@@ -107,7 +108,7 @@ def _one_to_a_line(sentences: list[str], _name: str) -> list[str]:
 
 def _only_the_first(sentences: list[str], name: str) -> list[str]:
     first, *others = sentences
-    if not others or not name:  # a hold on all secrets has no page of its own
+    if not others or not name:  # there is no `status NAME` for a hold on all secrets
         return sentences
     return [f"{first}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
 
@@ -122,7 +123,11 @@ def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> lis
 
 
 def _outranked_restore_warnings(condition: Condition) -> Iterator[_Message]:
-    """Yield the warning of a file that the bridge has put back, if another finding outranks it."""
+    """Yield the warning that a deploy removed a secret's file, and the bridge put the file back.
+
+    This covers only the case in which a more important finding hides the warning in the secret's
+    condition.
+    """
     reason = Reason.STALE_DEPLOY
     # Only a deploy that took a file away has steps of its own.
     names = {own.service for own in condition.own_steps if own.reason == reason}
@@ -147,7 +152,7 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
             f"{text} ({reason})"
         )
         secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
-        # Reading the log settles no kind, so that step must not stand alone.
+        # The first step only reads the log. The later ones set the service's `kind`, so show all.
         needs_all = layout is _only_the_first and reason == Reason.KIND_UNKNOWN
         yield from _step_lines(secrets, _one_to_a_line if needs_all else layout)
 
@@ -176,7 +181,11 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
 
 
 def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
-    """Yield the holds that a secret's condition hides: behind a failure, or failed revocations."""
+    """Yield a message for each hold that its secret's own message does not show.
+
+    These are failed revocations and, on a degraded secret, holds of the whole secret and expiring
+    leases.
+    """
     by_name = {condition.name: condition for condition in conditions}
     for hold in holds:
         secret = by_name.get(hold.secret)
@@ -190,7 +199,7 @@ def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> It
 
 def _text_of(service: ServiceCondition) -> str:
     if service.reason == Reason.FIELDS_CHANGED and service.asked_by == AskedBy.FILE:
-        # The secret is up to date, so no step says that a list is about to undo a deploy.
+        # A synced secret has no step to warn that its `services` list is about to undo a deploy.
         return f"{service.message}. To keep the present fields, edit the entry's `services`"
     return service.message
 
@@ -218,7 +227,7 @@ def _messages(condition: Condition) -> Iterator[_Message]:
 
 
 def _without_repeats(text: str, shown: str) -> str:
-    """Return a text without those further sentences that the message above it has too."""
+    """Return ``text`` without the sentences that ``shown`` has too, but keep its first sentence."""
     first, *further = text.split(". ")
     shown_sentences = shown.removesuffix(".").split(". ")
     return ". ".join(

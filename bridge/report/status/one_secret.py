@@ -36,7 +36,7 @@ _MAPPING_ORIGINS = {
     AskedBy.LABEL: "its label",
     AskedBy.REFERENCE: "its spec",
 }
-"""The place that says that a service gets a secret."""
+"""The texts of the column NAMED IN, which shows where a service is mapped to the secret."""
 
 _PARTLY_QUARANTINED = "set aside in part"  # as JSON has it
 
@@ -46,7 +46,7 @@ _PLAIN_VERSION_STATES = {
     "dead": "no longer valid",
     "on trial": "not confirmed yet",
 }
-"""The table's words for those standings of JSON that would need the glossary."""
+"""Plainer words that the table shows for some values of the JSON key ``standing``."""
 
 
 def _heading(condition: Condition, source: str) -> Text:
@@ -104,7 +104,10 @@ def print_secret_details(
 
 
 def _outranked_lines(condition: Condition, printed: str) -> list[str]:
-    """Return the findings that the status does not lead with, unless ``printed`` quotes them."""
+    """Return the lines of "Also found": the findings that a more important finding hides.
+
+    A finding whose message is already in ``printed`` is left out.
+    """
     findings = list(condition.outranked)
     for service in condition.services:
         findings += service.outranked
@@ -117,7 +120,7 @@ def _outranked_lines(condition: Condition, printed: str) -> list[str]:
 
 
 def _engine_lines(condition: Condition, swarm: SwarmView) -> list[str]:
-    """Return the engine's own text on each service with a problem: its update, its last error."""
+    """Return Swarm's update message and last task error of each service that is not up to date."""
     lines = []
     for reported in condition.services:
         service = swarm.service_by_name.get(reported.name)
@@ -169,7 +172,11 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
 
 
 def _users(version: SecretVersion, swarm: SwarmView) -> list[str]:
-    """Return the services that are on a version, or kept one of its files for a later one."""
+    """Return the names of the services that use a version.
+
+    A service that is on another version, but has kept one of this version's files, is marked
+    "(kept)".
+    """
     names = {service.name for service in swarm.services_by_secret.get(version.id, ())}
     ids = {file.id for file in version.files.values()}
     kept = {s.name for s in swarm.services if any(ref.docker_id in ids for ref in s.references)}
@@ -224,7 +231,7 @@ def _service_table(condition: Condition, now: float) -> Table:
 
 
 def _roll_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
-    """Return the recorded rolls, the newest first."""
+    """Return a line for each recorded rollout of a version to a service, the newest first."""
     rolls = (
         (
             attempt.failed or attempt.started,

@@ -1,4 +1,4 @@
-"""Reports which bridge leads, and the origin of the data shown about Vault."""
+"""Reports which bridge leads, and whether data on Vault comes from Vault, a bridge or the swarm."""
 
 from __future__ import annotations
 
@@ -82,7 +82,9 @@ def print_unreachable(error: str, console: Console) -> None:
 
 
 def vault_data_origin_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
-    """Return the origin of the data about Vault, and the time of its oldest part.
+    """Return as JSON where the data about Vault comes from: ``vault``, ``bridge`` or ``swarm``.
+
+    For a bridge's snapshot, ``as_of`` is the time of the oldest read in that snapshot.
 
     Args:
         snapshot: The Vault state from a local bridge; None if there is none.

@@ -1,6 +1,7 @@
-"""Adjusts a plan for `status`, which applies nothing, to say who will start each due change.
+"""Adjusts a plan for `status`, so that it shows which changes still wait for a bridge.
 
-A plan's conditions assume that it is applied at once.
+A plan's conditions assume that the plan is applied at once, but `status` applies nothing. If Vault
+has a new version and no bridge runs, the plan says `Rolling`, and `status` must say `Held`.
 """
 
 from __future__ import annotations
@@ -26,12 +27,15 @@ def with_unstarted_changes(
     leader: str,
     obstacles: Mapping[str, str] | None = None,
 ) -> Plan:
-    """Return a plan whose conditions and holds show the changes that nobody starts or finishes.
+    """Return the plan as ``status`` shows it, with pending requests and any lack of a bridge.
+
+    If no bridge runs, a rollout that needs a bridge is held. A secret with a pending request names
+    that request, and who will carry it out.
 
     Args:
         requests: Operators' pending requests, by the name of the secret.
         leader: Host of the bridge that leads; empty if none runs.
-        obstacles: Why the bridge cannot carry them out, by the name of the secret.
+        obstacles: Why the bridge cannot carry out a request, by the name of the secret.
     """
     obstacles = obstacles or {}
     conditions, holds = [], list(plan.holds)
@@ -49,7 +53,7 @@ def with_unstarted_changes(
 
 
 def _without_bridge(condition: Condition) -> Condition:
-    """Return the condition of a secret when no bridge runs."""
+    """Return a secret's condition with every rollout that needs a running bridge shown as held."""
     services = tuple(map(_service_without_bridge, condition.services))
     condition = replace(condition, services=services)
     if condition.state != State.ROLLING:

@@ -51,7 +51,7 @@ _MARKS = {
 
 
 def plan_summary(forecast: Forecast) -> str:
-    """Return the counts in words: ``1 to create, 2 to roll, 1 held``."""
+    """Return a plan's numbers of changes as text: ``1 to create, 2 to roll, 1 held``."""
     counts = forecast.counts
     labels = {
         "create": "to create",
@@ -66,7 +66,7 @@ def plan_summary(forecast: Forecast) -> str:
 
 
 def unverified_sentence(forecast: Forecast) -> str:
-    """Return a sentence that counts the unverified contents; empty if there are none."""
+    """Return a sentence on how many values the plan has not checked; empty if there are none."""
     count = forecast.counts["unverified"]
     if not count:
         return ""
@@ -112,7 +112,7 @@ def _rounded(seconds: float) -> str:
 
 
 def _remarks(forecast: Forecast, max_in_flight: int) -> list[str]:
-    """Return the lines below the counts."""
+    """Return the notes below a plan's summary: waves, concurrency, duration, unchecked values."""
     lines = (
         waves_sentence(forecast),
         concurrency_sentence(forecast, max_in_flight),
@@ -193,7 +193,10 @@ def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Termin
 
 
 def _requester_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
-    """Return who requested a service's moves; the configuration is named only if verbose."""
+    """Return a suffix such as " (by label)", which says why a service gets its secrets.
+
+    The usual case, a mapping in the configuration, is named only if ``verbose`` is set.
+    """
     shown = [move for move in moves if verbose or move.asked_by != AskedBy.FILE]
     if not shown:
         return ""
@@ -210,7 +213,7 @@ _REQUESTERS = {
 
 
 def _summed_rows(rolls: Iterable[Change]) -> Iterator[TerminalRow]:
-    """Yield a line for each move that services have in common, with their number in each stack."""
+    """Yield one row for each change of version and wave, with the number of services per stack."""
     stacks_by_move: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for change in rolls:
         for move in change.moves:
@@ -261,7 +264,7 @@ def _notice_rows(forecast: Forecast) -> Iterator[TerminalRow]:
 def _with_steps(
     groups: Iterable[Sequence[Hold]], forecast: Forecast, mark: str, style: str = ""
 ) -> Iterator[TerminalRow]:
-    """Yield a row for each group of holds, followed by its steps unless they were given before."""
+    """Yield a row for each group of holds, and a "To do" row unless the same one came earlier."""
     conditions = {condition.name: condition for condition in forecast.conditions}
     given = {""}
     for alike in groups:
@@ -373,7 +376,7 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
 
 
 def change_json(change: Change) -> dict[str, Any]:
-    """Return one change. It names Docker secrets, and contains none of their values."""
+    """Return one change of a plan as JSON. It names Docker secrets, but contains no value."""
     return {
         "change": change.kind,
         "secrets": list(change.secrets),

@@ -1,4 +1,4 @@
-"""Shows the answers to requests in Vault below the table of ``status``."""
+"""Shows below the table of ``status`` how the bridge answered the requests written to Vault."""
 
 from __future__ import annotations
 
@@ -12,11 +12,14 @@ ANSWER_SHOWN_SECONDS = 86400.0
 """Seconds for which the table shows an answer."""
 
 MAX_ANSWERS_SHOWN = 3
-"""Answers that are shown whatever their result; earlier ones only if they are not ``done``."""
+"""This many of the latest answers are shown. Older ones are shown only if they are not ``done``."""
 
 
 def request_lines(status: RequestsStatus | None, name: str, now: float) -> Iterator[str]:
-    """Yield why requests are not read, and the latest answers; with a name, those about it."""
+    """Yield a line if the bridge does not read requests in Vault, and one for each recent answer.
+
+    With a ``name``, only the answers that concern that secret or all secrets are shown.
+    """
     if status is None or status.state == "Off":
         return
     if status.message:

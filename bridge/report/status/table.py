@@ -121,7 +121,7 @@ def _time(at: float | None) -> str | None:
 
 
 _MAX_LISTED = 20
-"""Maximum number of secrets for which a terminal also lists the up-to-date ones."""
+"""With more secrets than this, the table on a terminal omits those that are up to date."""
 
 _WORST_FIRST = (State.DEGRADED, State.HELD, State.ROLLING, State.SYNCED)
 
@@ -170,7 +170,10 @@ def print_status(
 
 
 def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
-    """Yield why ``precheck`` does not watch credentials, and the step of those without another."""
+    """Yield why ``precheck`` does not check the credentials of some secrets, once for each cause.
+
+    A "To do" line follows if one of those secrets is synced and has no other next step.
+    """
     for why, alike in grouped((c.unchecked, c) for c in conditions if c.unchecked).items():
         yield f"{abbreviated_list([condition.name for condition in alike])}: {why.message}"
         idle = [c for c in alike if c.state == State.SYNCED and not next_step(c)]
@@ -179,7 +182,10 @@ def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
 
 
 def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
-    """Yield a line for overdue secrets that have another reason, and one for unused versions."""
+    """Yield a line that lists the overdue secrets, and a line that lists the unused versions.
+
+    A secret whose reason is ``Overdue`` already has its own message, and is not listed again.
+    """
     overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
@@ -240,7 +246,7 @@ def _omitted_lines(count: int, shown: int) -> Iterator[str]:
 def _outage_lines(
     conditions: Iterable[Condition], holds: Iterable[Hold], now: float
 ) -> Iterator[str]:
-    """Yield the lease that expires first, and the next read, if Vault is unavailable."""
+    """Yield which lease expires first, and when the bridge retries, while Vault is unavailable."""
     sentence = first_expiry_sentence(conditions, now)
     reasons = {*(condition.reason for condition in conditions), *(hold.reason for hold in holds)}
     if sentence and reasons & VAULT_UNAVAILABLE:
@@ -318,7 +324,10 @@ def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[
 
 
 def _running_cell(name: str, number: int | None) -> str:
-    """Mark a value that Vault lacks, or ``key_v2`` would pass for the ``v2`` beside it."""
+    """Return the cell of the column RUNNING, in which a hand-made Docker secret is marked as such.
+
+    Otherwise a hand-made ``key_v2`` would look like Vault's ``v2`` in the column beside it.
+    """
     return f"{name} (hand-made)" if number == HAND_MADE_VERSION else name
 
 
@@ -367,7 +376,10 @@ def _expiry_phrase(lease: LeaseCondition) -> str:
 
 
 def lease_step_reason(lease: LeaseCondition) -> str:
-    """Return why a generation's next step is due, without naming a second expiry."""
+    """Return why the bridge's next action on a credential is due.
+
+    If an expiry is the reason, the text has no time, since the credential's line already shows one.
+    """
     by_expiry = lease.by_expiry
     if by_expiry is None:  # a program has built the condition
         by_expiry = bool(lease.because and lease.hard_end and lease.next_at)
@@ -377,7 +389,10 @@ def lease_step_reason(lease: LeaseCondition) -> str:
 
 
 def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
-    """Return the limits of a lease besides its own expiry, each with its time."""
+    """Return when a lease reaches its maximum TTL and its custody token expires, each with a text.
+
+    The result is empty for a lease that is being retired.
+    """
     limits: list[tuple[str, float]] = []
     if lease.retiring:
         return limits  # they matter only to a lease that is renewed

@@ -47,7 +47,7 @@ def live_lines(progress: LiveProgress, now: float, width: int, height: int) -> T
 
 
 def _waiting_lines(progress: LiveProgress) -> Iterator[str]:
-    """Yield the lines other than rolls, the most important first."""
+    """Yield the lines for a failed cycle, other waits and queued services, in that order."""
     if progress.trouble:
         yield f"{progress.trouble}; it is tried again"
     yield from progress.waits
@@ -64,7 +64,9 @@ def name_width(progress: LiveProgress, width: int) -> int:
 
 
 def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Text:
-    """Return the line of one roll. The most important comes first, since the line may be cut.
+    """Return the progress line of one service's rollout.
+
+    The most important facts come first, since a narrow terminal cuts the end of the line.
 
     Args:
         names: Width of the name.
@@ -82,11 +84,11 @@ def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Tex
 
 
 _SAME_NAME = re.compile(r"((\S+_)v\d+) -> \2(v\d+)")
-"""A move from one version to another of the same name, which need not be written twice."""
+"""Matches a text such as ``db_v1 -> db_v2``, which is shortened to ``db_v1 -> v2``."""
 
 
 def _fit_name(name: str, width: int) -> str:
-    """Return a name in this width; the middle is cut, since the end differs more often."""
+    """Pad or shorten a name to ``width``. The middle is cut, as names often differ at the end."""
     if cell_len(name) <= width:
         return f"{name:<{width}}"
     tail = (width - 1) // 2

@@ -22,10 +22,10 @@ from bridge.report.terminal.rows import abbreviated_list
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RollProgress:
-    """The roll of one service.
+    """The progress of one service's rollout, as the live display shows it.
 
     Attributes:
-        move: The Docker secrets that it leaves and gets, as a plan names them.
+        move: The old and the new Docker secrets, as in ``db_v1 -> db_v2``.
         began: When it began, seconds since the epoch.
         new: Tasks that run with the new secrets.
         old: Tasks that have yet to be replaced.
@@ -63,7 +63,7 @@ class LiveProgress:
     Attributes:
         rolls: Services that are being rolled, by name.
         turns: Names of the services that wait for their turn.
-        waits: Everything else that is waited for, a sentence each.
+        waits: A sentence for each other thing that the command waits for.
         ended: Rolls that have finished since the previous cycle.
         created: Names of new Docker secrets that no service gets.
         leader: Host of the leader, if that is another bridge.
@@ -121,7 +121,10 @@ def _created_without_service(
     now: Mapping[str, SecretVersion],
     conditions: Collection[Condition],
 ) -> Iterator[str]:
-    """Yield the names of new Docker secrets that no service gets, since no roll shows them."""
+    """Yield the names of new Docker secrets that no service gets.
+
+    No rollout would show these secrets, so they need a line of their own.
+    """
     if before is None:
         return
     unused = {condition.name for condition in conditions if not condition.services}
@@ -147,10 +150,10 @@ def _by_service(conditions: Collection[Condition]) -> _Conditions:
 def _rolls(
     services: _Conditions, swarm: SwarmView, instance: str, before: Mapping[str, RollProgress]
 ) -> dict[str, RollProgress]:
-    """Return the current rolls, by the name of the service.
+    """Return the progress of each running rollout, by the name of the service.
 
-    The record of a failed roll stays open until the service was rolled back. So both are one line,
-    which counts from the beginning.
+    A failed rollout and its rollback are shown as one line, whose time counts from the start of the
+    failed rollout.
     """
     rolls: dict[str, RollProgress] = {}
     for name, conditions in services.items():
@@ -171,7 +174,8 @@ def _target_versions(
 ) -> list[SecretVersion]:
     """Return the versions that a service is being rolled to.
 
-    Records of secrets that are no longer in the configuration stay open, and are ignored.
+    A secret that has left the configuration keeps its record of an unfinished rollout, so only the
+    names in ``secrets`` count.
     """
     begun = [m for m in swarm.versions_rolling_to(instance, service.id) if m.secret in secrets]
     return [version for version in begun if version.id in service.secret_ids] or begun
@@ -210,7 +214,10 @@ def _roll(
 
 
 def _most_relevant(conditions: _ServiceConditions) -> ServiceCondition | None:
-    """Return the condition that describes the roll best; None if all are ``Synced``."""
+    """Return a service's first condition that is ``Rolling``, or else is not ``Synced``.
+
+    A service has a condition for each of its secrets. The result is None if all are ``Synced``.
+    """
     unsynced = (c for c in conditions.values() if c.state != State.SYNCED)
     return max(unsynced, key=lambda c: c.state == State.ROLLING, default=None)
 
@@ -289,7 +296,7 @@ def _other_waits(conditions: Collection[Condition], rolls: Collection[str]) -> t
 
 
 def _retirement_lines(conditions: Collection[Condition]) -> Iterator[str]:
-    """Yield the next step for each former credential; shown if nothing else is waited for."""
+    """Yield a line for each replaced credential, with what the bridge does to it next."""
     for condition in conditions:
         newest = max((lease.version for lease in condition.leases), default=0)
         for lease in condition.leases:

@@ -44,7 +44,7 @@ _MAX_NAME_WIDTH = 40
 
 @dataclass(frozen=True, slots=True)
 class TerminalRow:
-    """One line.
+    """One line of output in three columns: a mark such as ``+``, a name, and a description.
 
     Attributes:
         mark: One or two letters before the name.
@@ -85,7 +85,7 @@ def print_table(table: Table, console: Console, spare: Iterable[str] = ()) -> No
 
     Args:
         spare: Titles of columns to drop, in this order, if the terminal is too narrow.
-            Such a table is wrapped only within columns that have a ``max_width``.
+            If any are given, text is wrapped only in columns that have a ``max_width``.
     """
     if console.is_terminal:
         unlimited, width = console.options.update(max_width=_UNLIMITED_WIDTH), console.width
@@ -165,7 +165,7 @@ _MIN_WIDTH = 20
 
 
 def first_lines_that_fit(text: str, width: int, height: int) -> str:
-    """Return the first lines of a text that fit on a terminal, and the number of the others.
+    """Cut a text to the height of a terminal, and add a line that counts the omitted lines.
 
     Args:
         text: Output rendered for a terminal, with its colour codes.

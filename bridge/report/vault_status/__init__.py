@@ -1,1 +1,4 @@
-"""The status in Vault: its documents, their projection from a cycle, and ``wait``'s verdict."""
+"""Builds the status documents that the bridge writes to Vault, and judges them for readers.
+
+The readers are ``wait`` and ``list``, which need no access to Docker.
+"""

@@ -1,4 +1,7 @@
-"""Words next steps for a reader who has only Vault: a ``vault`` command wherever one helps."""
+"""Writes a secret's next steps for a user who can reach Vault, but not the swarm.
+
+A step comes with a ``vault`` command wherever one exists. Otherwise it says whom to ask.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +38,12 @@ _OWNER_NAMES = {
     Owner.SERVICE: "the swarm's operators",
     Owner.BRIDGE: "the swarm's operators",
 }
-"""The people who take a step that the reader cannot."""
+"""Whom to ask for a step that a user with access only to Vault cannot take."""
 
 
 @dataclass(frozen=True, slots=True)
 class RequestPath:
-    """The place at which readers write requests to an instance.
+    """The KV path to which Vault's users write requests, such as ``pause``, for an instance.
 
     Attributes:
         paused: The names of the paused secrets; the empty name if all are paused.
@@ -51,16 +54,21 @@ class RequestPath:
     paused: Collection[str] = ()
 
     def command(self, command: str, secret: str, *flags: str) -> str:
-        """Return a request as a quoted shell command; without a secret, it is for all."""
+        """Return the ``vault`` command that writes a request, between backticks.
+
+        With an empty ``secret``, the request is for all secrets.
+        """
         fields = [f"command={command}", *([f"secret={secret}"] if secret else []), *flags]
         return f"`{self.settings.command(self.instance, encode.shell(*fields))}`"
 
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """A secret's next steps in full, and the first one in a few words; all may be empty.
+    """A secret's next steps, in three forms. All three are empty if there is nothing to do.
 
     Attributes:
+        to_do: All steps as one text.
+        next_step: The first step that is not optional, in a few words.
         steps: ``to_do`` with each step as a line.
     """
 
@@ -77,13 +85,17 @@ def to_do(
     holds: Collection[Reason] = (),
     requests: RequestPath | None = None,
 ) -> str:
-    """Return the next step, and the holds that it must then pass; empty if there is none."""
+    """Return a secret's next steps as one text for a Vault user; empty if there are none.
+
+    The text also covers those of ``holds`` that would still stop the rollout afterwards, such as a
+    pause.
+    """
     return VaultUserAdviser(condition, secret, good, requests).advice(holds).to_do
 
 
 @dataclass(frozen=True, slots=True)
 class VaultUserAdviser:
-    """The means that a reader in Vault has for one secret.
+    """Writes the next steps on one secret for a user who can reach Vault, but not the swarm.
 
     Attributes:
         good: The version of the path that ``vault kv rollback`` can restore, if any.
@@ -100,7 +112,7 @@ class VaultUserAdviser:
 
         Args:
             holds: The reasons of the secret's lasting holds, which a worse condition may hide.
-            awaited: The steps for each obstacle of its rotation that is no hold.
+            awaited: The steps for each ``Obstacle`` of the secret's rotation.
         """
         condition = self.condition
         gates = [
@@ -110,7 +122,7 @@ class VaultUserAdviser:
         steps = advice_steps_for(condition, cause, gates=gates) if cause else ()
         # The steps for a hold or a failure come first; those for a mere warning come last.
         is_stuck = bool(steps) and condition.state in (State.HELD, State.DEGRADED)
-        # Every job and missing service is an obstacle, so those steps include the cause's own.
+        # Each job and missing service is an obstacle, so `awaited` has the steps for this cause.
         is_obstacle = cause in (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
         if (is_obstacle or not is_stuck) and (obstacle_steps := join_steps(awaited)):
             is_warned = cause is not None and cause.family == ReasonFamily.DEPLOY
@@ -121,7 +133,7 @@ class VaultUserAdviser:
         return self.advice_from_steps(steps, cause)
 
     def advice_from_steps(self, steps: Steps, cause: Reason | None = None) -> Advice:
-        """Return steps as advice, each addressed to those who can take it."""
+        """Turn steps into advice, which says whom to ask for a step that the user cannot take."""
         condition = self.condition
         if cause and cause.owner == Owner.WRITER:
             # The reader can act without a look into the swarm.
@@ -194,7 +206,11 @@ class VaultUserAdviser:
         return None
 
     def _request(self, step: Step, command: Command) -> str | None:
-        """Return a step as a write to ``lease.rotate_on`` or ``vault.requests``, if it has one."""
+        """Return a step's sentence with the Vault write that replaces its ``vault-bridge`` command.
+
+        The write goes to the path of ``lease.rotate_on`` or ``vault.requests``. The result is None
+        if neither path can stand in for the command.
+        """
         condition = self.condition
         rotate_on = self.secret.lease.rotate_on if self.secret else None
         if command == Command("rotate") and rotate_on:
@@ -204,7 +220,7 @@ class VaultUserAdviser:
         flags = [f"{command.flag.replace('-', '_')}=true"] if command.flag else []
         is_numbered = bool(condition.kind) and SourceTrait.WRITTEN in traits_of(condition.kind)
         if command.name == "approve" and is_numbered and not command.for_all:
-            # A later version, which nobody has seen, is not approved with it.
+            # Name the version, so that the request cannot approve a later, unreviewed one.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
         name = "" if command.for_all else ",".join(command.secrets) or condition.name
         return f"{step_sentence(step)}: {self.requests.command(command.name, name, *flags)}"
@@ -236,7 +252,11 @@ def _only_shows(step: Step) -> bool:
 
 
 def _endangers_former_value(cause: Reason, condition: Condition) -> bool:
-    """Return whether services stay on a value that its writer may take for replaced."""
+    """Return whether the advice must warn against revoking the former value.
+
+    If a new version has failed, has bad content or is set aside, services stay on the former value.
+    Whoever wrote the new version may believe that the former value was replaced.
+    """
     if cause == Reason.CONTENT_DAMAGED and condition.state == State.SYNCED:
         return False  # the warning is about a first value
     is_bad = (

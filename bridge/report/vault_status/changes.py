@@ -1,4 +1,7 @@
-"""Finds the secrets whose status a cycle may have changed, by the same links as decisions use."""
+"""Finds the secrets whose status document a cycle may have changed, so only those are rebuilt.
+
+It follows the same links between secrets and services as the decision of a cycle does.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,10 @@ _NO_MEMORY = Memory()
 
 
 class ChangeTracker:
-    """Follows cycles, of which any number may be skipped."""
+    """Compares each cycle with the last one that it was given, to find the affected secrets.
+
+    The caller may skip any number of cycles.
+    """
 
     def __init__(self) -> None:
         self._links = LinkIndex()
@@ -43,10 +49,11 @@ class ChangeTracker:
     def changed_objects(
         self, resolved: Desired, world: World, plan: Plan, also: set[Key]
     ) -> LinkedObjects | None:
-        """Return the objects that a change since the last call touches; None for all.
+        """Return the secrets and services that changes since the last call affect; None for all.
 
-        A status rests only on its secret's own services. So a change of one service touches a
-        secret that many services share, but not the other secrets of those.
+        A secret's status depends only on its own services. Say that many services share `tls`, and
+        one of them changes. That affects `tls`, but not the other secrets of the remaining
+        services.
 
         Args:
             also: Keys of further secrets whose own status has changed.
@@ -104,7 +111,11 @@ def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
 
 
 def _time_dependent_keys(world: World, plan: Plan, since: float) -> Iterator[Key]:
-    """Yield the services and secrets for which it matters how much time has passed since then."""
+    """Yield the keys of the services and secrets whose status may change as time passes.
+
+    These are the services with a task that started, failed or exited recently, and the secrets with
+    a credential that no longer works.
+    """
     for task in world.swarm.tasks:
         may_have_failed = (
             task.seen > since - RECENT_FAILURE_SECONDS

@@ -1,5 +1,9 @@
 """Determines the version that all tasks have, and whether the previous value may be revoked.
 
+Say that `api` moves from `db_v1` to `db_v2`. Once all its tasks have `db_v2` and have stayed up for
+the bake, `db_v2` is the *complete* version. The value of `db_v1` is still "in use" while anything
+needs it, such as an alias or a task on a node that is down. After that it is "unused".
+
 People revoke credentials on these answers, so any doubt means no.
 """
 
@@ -35,7 +39,9 @@ def complete_version(
     swarm: SwarmView,
     rollouts: Mapping[str, RolloutStatus],
 ) -> SecretVersion | None:
-    """Return the version that every service of a secret has baked on and is healthy on.
+    """Return the version on which all services of a secret have baked and are healthy.
+
+    The result is None while several versions are in use, or if there is any doubt.
 
     Args:
         versions: The secret's versions, newest first.
@@ -63,9 +69,9 @@ def _completion_is_in_doubt(condition: Condition, version: SecretVersion, swarm:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == RequestCommand.ROLLBACK and not request.refused
     if withholds_success(version, swarm):
-        return True  # exits with 0 are all that some service has shown
+        return True  # some service's tasks have only exited with 0, which proves nothing
     if must_delay_success(version, swarm, swarm.as_of):
-        return True  # the rollout of another secret hides that from the service's condition
+        return True  # tasks may be crashing, which another secret's rollout can hide
     # A synced secret only warns of earlier losses, which are replaced.
     only_warns = (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
     may_be_invalid = condition.reason in _MAY_BE_INVALID and not only_warns
@@ -101,7 +107,11 @@ def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, rest
 def former_value_state(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> FormerValueState:
-    """Return the state of the value that services had before the complete version."""
+    """Return whether the value that services had before ``complete`` may be revoked.
+
+    Only "unused" means yes. "in use" means that the value may still be needed, "unchanged" that
+    ``complete`` has the same value, and "none" that there was no former value.
+    """
     if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
     if not complete.leased and not any(_is_used_or_aliased(v, complete, swarm) for v in versions):
@@ -128,8 +138,8 @@ def _repeats_the_value(complete: SecretVersion, versions: Sequence[SecretVersion
         return True
     if complete.since and complete.since.rotated:
         return False
-    # Its predecessor with another newline may be gone: a switch removes an adopted alias, while
-    # older hand-made Docker secrets stay.
+    # The predecessor may have differed only in a trailing newline, and may be gone by now: a
+    # switch removes an adopted alias, while older hand-made Docker secrets stay.
     return bool(complete.alike) and complete.content_dates.unchanged
 
 
@@ -141,9 +151,11 @@ def _had_a_generation_before(version: SecretVersion) -> bool:
 def replaced_number(
     complete: SecretVersion | None, versions: Sequence[SecretVersion]
 ) -> int | None:
-    """Return the number of the last proved version with another value than the complete one.
+    """Return the number of the version whose value ``complete`` has replaced.
 
-    None if there is none, or if its number is of another path, or of the same before a deletion.
+    That is the latest working version with a different value. The result is None if there is no
+    such version, or if its number would mislead: it is hand-made, comes from another path, or is
+    from before the path was deleted and created again.
     """
     if complete is None:
         return None
@@ -165,7 +177,11 @@ def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: 
 def value_before_latest_rotation(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> FormerValueState:
-    """Return the state of the value that the latest rotation replaced, ignoring later repeats."""
+    """Return whether the value from before the last real change of content may be revoked.
+
+    If v2 changed the value and v3 repeats v2, the answer is about the value of v1. Only "unused"
+    means yes.
+    """
     if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
     if not (complete.since and complete.since.rotated):
@@ -176,7 +192,7 @@ def value_before_latest_rotation(
 def versions_not_yet_revocable(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
-    """Return the versions with another value than the complete one that may not be revoked yet."""
+    """Return the versions whose value differs from that of ``complete`` and must stay valid."""
     same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     needed = ids_with_needed_value(complete, others, swarm, swarm.as_of)
@@ -195,7 +211,10 @@ def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, 
 
 
 def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the versions with the same bytes, and of the copies that `resync` made."""
+    """Return the ids of the versions with the value of ``complete``, including `resync`'s copies.
+
+    Values that differ only in a trailing newline count as the same.
+    """
     copies = [version for version in versions if version.identity == complete.identity]
     return set[str]().union(*(same_value_ids(copy, versions) for copy in copies))
 
@@ -211,9 +230,11 @@ def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collect
 
 
 def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool:
-    """Return whether no service has shown yet that it works without a failed KV version.
+    """Return whether it is too early to report a KV version as failed.
 
-    Until then, `wait` must not advise a return to the former value, which may be revoked.
+    That is so until a service has finished its rollback, and in a cycle that withdraws the blame
+    from the version. Until then, `wait` must not advise a return to the former value, which may be
+    revoked.
     """
     if failed.leased:
         return False

@@ -1,7 +1,10 @@
-"""The documents below ``<prefix>/<instance>/``, for ``wait`` and ``list``.
+"""The status documents that the bridge writes to Vault, and that ``wait`` and ``list`` read.
 
-Readers and bridges are upgraded separately: add fields with defaults, and change none. A version
-is identified by Vault's ``created_time``, since a path that is deleted counts from 1 again.
+They are stored below ``<prefix>/<instance>/``. Readers and bridges are upgraded separately, so give
+each new field a default, and never change an existing field.
+
+A version is identified by Vault's ``created_time``, since a path that is deleted counts from 1
+again.
 """
 
 from __future__ import annotations
@@ -37,11 +40,11 @@ class Version:
 
 @dataclass(frozen=True, slots=True)
 class FreedValue:
-    """A value that a rotation has taken out of use.
+    """A former value that a rotation has replaced, and that may now be revoked.
 
     Attributes:
         name: Its name for people.
-        version: None if no number in Vault stands for it.
+        version: Its version number in Vault; None if it is hand-made, or the number is ambiguous.
     """
 
     name: str
@@ -61,7 +64,7 @@ class ServiceStatus:
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """A certificate that is neither revoked nor expired, and whether it is a replaced one."""
+    """A certificate that is neither revoked nor expired; ``former`` says if it was replaced."""
 
     version: int
     serial: str
@@ -71,7 +74,7 @@ class Certificate:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class SecretStatus:
-    """The document of one secret.
+    """The status document of one secret, as it is stored in Vault.
 
     Attributes:
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
@@ -80,7 +83,8 @@ class SecretStatus:
         kind: Source type, as in ``status --json``.
         since: The first of the versions up to the current one that all have the same content.
         before_since: State of the value that ``since`` replaced.
-        through: The last version that belongs to the rotation of ``since``; None if unknown.
+        through: The last version with the content of ``since`` that was mirrored before the
+            rotation to that content was confirmed; None if unknown.
         fields: The fields of a KV source that the secret is made from; empty if it may use all.
         resumes: When a held rollout continues by itself, as when a window opens; RFC 3339.
         certificates: Newest first.
@@ -88,15 +92,15 @@ class SecretStatus:
         overdue: Whether that content is older than ``max_age``; None from an older bridge.
         expires: When the credential in use stops working, although it is renewed.
         cause: The reason from which ``to_do`` follows; None from an older bridge.
-        error: The cause of a failure alone, where ``summary`` says the rest of ``message``.
+        error: Only the cause of a failure, without the part of ``message`` that ``summary`` has.
         replaced: The version whose value ``former`` is about, if its number is unambiguous.
         freed: All values that the latest rotation has freed; empty until it has, if they are
             unknown, and from an older bridge.
         vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
-            None if the number says it all.
-        answers: For the newest credential, ``complete`` and each of ``failed``: its number, and the
-            ``created_time`` of the last write to ``rotate_on`` that it answers. None from an older
-            bridge.
+            None if the version number is enough to identify the Docker secret.
+        answers: Which write to ``rotate_on`` each credential fulfils. An entry has the credential's
+            number and the ``created_time`` of the last such write. The newest credential,
+            ``complete`` and each of ``failed`` are covered. None from an older bridge.
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
@@ -147,7 +151,10 @@ class SecretStatus:
     running_name: str | None = None
 
     def unmirrored_version_name(self, number: int) -> str:
-        """Return the words for a version whose Docker secret is unknown, or does not exist yet."""
+        """Return how messages name a version whose Docker secret is unknown or does not exist yet.
+
+        That is "v3", or "version 3 in Vault" if the Docker secrets may be numbered differently.
+        """
         is_kv = self.seen is not None and self.rotate_on is None
         if is_kv and (self.running_name or self.vault_name):
             return f"version {number} in Vault"  # the Docker secrets count differently
@@ -156,7 +163,7 @@ class SecretStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class SecretRow:
-    """One secret in ``list``; see ``SecretStatus``.
+    """One secret's row in the output of ``list``. ``SecretStatus`` explains most fields.
 
     Attributes:
         state: Not ``Synced`` while a rotation is unfinished, even if no service is affected.
@@ -186,7 +193,7 @@ class SecretRow:
 
 @dataclass(frozen=True, slots=True)
 class RowPage:
-    """A share of an instance's rows, and the number of pages that hold them all."""
+    """One page of an instance's rows for ``list``; ``pages`` is the total number of pages."""
 
     pages: int
     rows: tuple[SecretRow, ...]
@@ -194,7 +201,7 @@ class RowPage:
 
 @dataclass(frozen=True, slots=True)
 class TreeEntry:
-    """A tree's settings, from which a reader can tell whether it will mirror an unlisted path."""
+    """A tree's settings, from which ``wait`` can tell whether a new path will be mirrored."""
 
     folder: str
     name: str
@@ -228,19 +235,21 @@ class TriggerEntry:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class HeartbeatDocument:
-    """Vouches for the other documents of an instance. Vault's ``created_time`` dates it.
+    """The heartbeat that a bridge writes to Vault, which says which documents are up to date.
+
+    Its time is the ``created_time`` that Vault gives to the write.
 
     Attributes:
         state: ``Running``, or why no document can be trusted: ``Stopped``, ``Failing``,
             ``Conflict``.
         writer: A random id of the writing process.
-        outdated: The documents that it does not vouch for, or ``ALL``.
+        outdated: The keys of the documents that are not up to date, or ``ALL``.
         index_version: Makes the heartbeat change with the index, so readers may cache that.
-        deadline: While the swarm is away: when the first credential in use ends, RFC 3339.
+        deadline: In an outage of the swarm, when the first credential in use expires; RFC 3339.
         pages: The number of pages; 0 while one is outdated, None from a bridge that writes none.
         poll_period: Seconds between two reads of a KV path at rest; None from an older bridge.
-        outdated_names: The documents that ``ALL`` stands for, separated by spaces: an audit log
-            has a hash for each string. None if it stands for every document.
+        outdated_names: The keys that ``ALL`` stands for; None if it stands for every document.
+            They are one string, separated by spaces, since the audit log hashes each string.
     """
 
     state: str
@@ -257,7 +266,7 @@ class HeartbeatDocument:
     outdated_names: str | None = None
 
     def vouches_for(self, key: str) -> bool:
-        """Return whether a document was up to date when this was written."""
+        """Return whether the document ``key`` was up to date when this heartbeat was written."""
         if ALL in self.outdated and self.outdated_names:
             return f" {key} " not in f" {self.outdated_names} "
         return ALL not in self.outdated and key not in self.outdated
@@ -275,7 +284,7 @@ def pack_as_string(data: object) -> dict[str, str]:
 
 
 def parse(kind: type[_T], data: object) -> _T | None:
-    """Return the document that Vault's data holds; None if it is not one of this kind."""
+    """Parse data from Vault as a document of the type ``kind``; None if the data does not fit."""
     try:
         if isinstance(data, dict) and _PACKED in data:
             data = json.loads(str(data[_PACKED]))

@@ -1,4 +1,4 @@
-"""Joins the texts of a status document for its reader.
+"""Combines the summary and the message of a status document into one text.
 
 ``wait`` imports this module, so it must not import the code that derives a status.
 """
@@ -37,7 +37,10 @@ def summary_with_message(summary: str, message: str, state: str) -> str:
 
 
 def with_cause(summary: str, message: str, state: str) -> str:
-    """Like ``summary_with_message``, for an older bridge's document, which has no ``error``."""
+    """Return a summary followed by its cause, for a document that an older bridge has written.
+
+    Such a document has no field ``error``, so the cause of a failure is parsed from ``message``.
+    """
     failed = _OLDER_FAILURE.fullmatch(translate_engine_phrases(message))
     repeats_summary = failed and summary.startswith(failed["outcome"])
     return summary_with_message(

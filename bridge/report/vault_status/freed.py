@@ -1,4 +1,4 @@
-"""Lists the values that a complete rotation has taken out of use, which ``wait`` names."""
+"""Lists the former values that may be revoked after a complete rotation, for ``wait`` to name."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from bridge.report.vault_status.documents import FreedValue
 def values_freed_by(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[FreedValue, ...]:
-    """Return the values that services had before a version; empty if they are not known.
+    """Return the former values that ``complete`` has replaced; empty if they are not known.
 
-    The caller must have established that no other value than that of ``complete`` is needed.
+    The caller must have checked that none of the former values is still needed.
     """
     same = ids_with_same_value(complete, versions)
     good = [version for version in versions if version.counts_as_working and version.id not in same]

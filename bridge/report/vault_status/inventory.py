@@ -1,6 +1,9 @@
-"""Judges the rows of ``list`` by their instance's heartbeat. Pure.
+"""Builds the rows of ``list``, and marks those that the bridge's heartbeat does not confirm.
 
-A row keeps its state only if a running bridge vouches for it. All times are Vault's.
+Say that a row was written as `Synced`, and the bridge has stopped since. ``list`` then shows
+`Absent`: a row keeps its state only if a running bridge says that the row is up to date.
+
+The module is pure. All times come from Vault's clock.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ RUNNING, ABSENT, UNCONFIRMED = "Running", "Absent", "Unconfirmed"
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class InstanceListing:
-    """One instance with its rows, sorted by name.
+    """The result of ``list`` for one instance: its state, and its secrets' rows sorted by name.
 
     Attributes:
         message: Why the state is not ``RUNNING``.
@@ -50,7 +53,7 @@ class InstanceListing:
 def listing_from_pages(
     name: str, instance: InstanceDocuments, pages: Sequence[RowPage]
 ) -> InstanceListing:
-    """Return the listing of a bridge that writes pages, given a complete set of them."""
+    """Return an instance's listing from its pages of rows. ``pages`` must hold all of them."""
     is_vouched_for = instance.heartbeat and instance.heartbeat.pages == len(pages)
     rows = (row for page in pages for row in page.rows)
     return _listing(name, instance, rows, None if is_vouched_for else UPDATING)
@@ -98,7 +101,11 @@ def _listing(
 
 
 def _as_unconfirmed_row(row: SecretRow, state: str, verdict: WaitVerdict, now: float) -> SecretRow:
-    """Keep a row's last known versions and dates, and nothing that says it is well."""
+    """Return a row that the heartbeat does not confirm, with the verdict in place of its status.
+
+    The last known versions and dates stay. Anything that would say that the secret is fine is
+    removed.
+    """
     overdue = row.overdue or parse_seconds(row.overdue_at or "", inf) <= now
     return replace(
         row,
@@ -119,13 +126,20 @@ def unreadable_listing(name: str, verdict: WaitVerdict) -> InstanceListing:
 
 
 def only_overdue(listing: InstanceListing) -> InstanceListing:
-    """Keep the rows that are overdue, or may be. An absent instance is reported as a whole."""
+    """Return the listing with only the secrets that are overdue, or may be.
+
+    If the instance is absent or unconfirmed, only the secrets that are known to be overdue stay.
+    The listing's own state then says that the others are in doubt.
+    """
     shown = (True, None) if listing.state == RUNNING else (True,)
     return replace(listing, rows=tuple(row for row in listing.rows if row.overdue in shown))
 
 
 def rows_of(listing: InstanceListing) -> tuple[SecretRow, ...]:
-    """Return the rows to print: an instance that cannot be trusted gets at least one."""
+    """Return the rows to print for an instance.
+
+    An absent or unconfirmed instance without rows gets one row that shows its state.
+    """
     if listing.rows or listing.state == RUNNING:
         return listing.rows
     return (
@@ -134,13 +148,13 @@ def rows_of(listing: InstanceListing) -> tuple[SecretRow, ...]:
 
 
 def listings_exit_code(listings: Iterable[InstanceListing]) -> Exit:
-    """Return the highest code of any printed row."""
+    """Return the exit code of ``list``, which is the highest exit code of any printed row."""
     codes = (row_exit_code(row) for listing in listings for row in rows_of(listing))
     return max(codes, default=Exit.DONE)
 
 
 def row_exit_code(row: SecretRow) -> Exit:
-    """Return a row's exit code: as of ``status``, but an overdue secret counts as held."""
+    """Return a row's exit code as ``status`` would, but count an overdue secret as held."""
     if row.state == State.DEGRADED and row.reason == Reason.ROLL_FAILED:
         return Exit.ROLL_FAILED
     if row.reason in UNREACHABLE or row.state in (ABSENT, UNCONFIRMED):

@@ -79,7 +79,7 @@ def _cell(value: object) -> str:
 
 
 def notes_on_max_age(listings: Sequence[InstanceListing]) -> Iterator[str]:
-    """Yield a line for each instance with secrets that cannot become overdue."""
+    """Yield a line for each instance whose secrets lack ``max_age``, and so are never overdue."""
     for listing in listings:
         if listing.state != RUNNING:
             continue
@@ -95,12 +95,12 @@ def notes_on_max_age(listings: Sequence[InstanceListing]) -> Iterator[str]:
 
 
 def print_listings(listings: Sequence[InstanceListing], console: Console, now: float) -> None:
-    """Print the table, and below it the cause and the whole step for each row that needs one."""
+    """Print the table of ``list``, and below it the cause and next steps of each problem."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     *facts, step = _TITLES
     for title in facts:
         table.add_column(title, no_wrap=True, justify="right" if title == "AGE" else "left")
-    # A long step is wrapped, so that it does not cost all rows that column.
+    # A long step is wrapped, or the whole column would be dropped for lack of room.
     table.add_column(step, max_width=console.width // 3, overflow="fold")
     for listing in listings:
         for row in rows_of(listing):
@@ -133,7 +133,7 @@ def _style(row: SecretRow) -> str:
 
 
 def _versions(row: SecretRow) -> str:
-    """Return the version in use, and the one that it should become."""
+    """Return the running version, and Vault's version if that differs: ``v1 -> v2``."""
     versions = (row.running_version, row.running_name), (row.vault_version, row.vault_name)
     names = (VersionName(number, name).short for number, name in versions if number is not None)
     return " -> ".join(dict.fromkeys(names))

@@ -1,7 +1,10 @@
-"""Relates the verdicts of ``wait`` to the bridge's next read of the path. Pure; times are Vault's.
+"""Adjusts the verdicts of ``wait`` for the time at which the bridge next reads the KV path.
 
-A success always rests on a read that has seen Vault's current version. An error has no such proof:
-the user may have corrected a policy, or undeleted the version, since the bridge last read the path.
+Say that the bridge was denied a path, and the user corrects the policy and runs ``wait``. The
+status shows the old error until the next read, so ``wait`` must not fail on that error yet. A
+success needs no such care: it always rests on a read that has seen Vault's current version.
+
+The module is pure. All times come from Vault's clock.
 """
 
 from __future__ import annotations
@@ -20,10 +23,10 @@ from bridge.report.vault_status.verdict import (
 )
 
 _SHORT_PERIOD = 2
-"""Seconds of a period that is not worth a mention: ``wait`` gives any hold longer than that."""
+"""Poll periods up to this many seconds are ignored: ``wait`` takes longer to give up on a hold."""
 
 _MAX_REPORT_DELAY = 5.0
-"""Seconds for which a bridge may hold an answer back before its status shows it."""
+"""Maximum seconds between the bridge's read of a path and the status that shows the result."""
 
 _READ_ERRORS = GONE_FROM_VAULT | {Reason.VAULT_REFUSED, Reason.VERSION_DELETED, Reason.MANY_MISSING}
 """The holds that the next read may lift although nobody has written a version."""
@@ -37,7 +40,10 @@ def with_next_read(
     *,
     started: float,
 ) -> WaitVerdict:
-    """Return a secret's verdict, with the time of the next read if it depends on that.
+    """Add the time of the bridge's next read to a verdict that this read may change.
+
+    A hold that comes from a failed read counts as unconfirmed until the bridge has had time to read
+    the path again.
 
     Args:
         started: When ``wait`` began.

@@ -1,4 +1,4 @@
-"""Names a rotation's obstacles and the steps that remove them, for a reader without Docker."""
+"""Explains what a rotation still waits for and what to do, for a user without access to Docker."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ class Obstacle:
     """One thing that a rotation waits for.
 
     Attributes:
-        step: ``steps`` in words, for programs; None without any.
+        step: ``steps`` as one text, for programs; None if there are no steps.
         holds: Whether the obstacle lasts until the swarm's operators act.
-        steps: Their steps.
+        steps: What to do to remove the obstacle.
     """
 
     text: str
@@ -51,7 +51,7 @@ def _obstacle(text: str, *steps: Step, holds: bool = False) -> Obstacle:
 
 
 def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield the missing services and the jobs, which an ordinary rollout does not update."""
+    """Yield an obstacle for each missing service, and each job that an update would run again."""
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
         yield _obstacle(f"the listed service {name} does not exist", *steps, holds=True)
@@ -65,14 +65,21 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
 
 
 def jobs_at_zero_notes(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield the jobs that the bridge has left at 0. They hold up nothing, but must be started."""
+    """Yield a note for each job that the bridge has scaled to 0.
+
+    Such a job does not delay the rotation, but somebody must start it again.
+    """
     for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
         if note := scaled_to_zero_message(job, swarm):
             yield _obstacle(note, *steps_to_run_job(job, swarm))
 
 
 def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield the services that a success takes for workers. They hold up nothing."""
+    """Yield a note for each service whose exits with 0 pass only because it seems to be a worker.
+
+    The note does not delay the rotation. It asks the user to read the service's log before revoking
+    anything.
+    """
     users = swarm.services_by_secret.get(complete.id, ())
     for name in sorted(s.name for s in users if exits_excused_by_guess(s, swarm, [complete.id])):
         text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
@@ -84,7 +91,10 @@ def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[
 def untried_service_obstacles(
     newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[Obstacle]:
-    """Yield the services without replicas that alone could prove a version."""
+    """Yield obstacles for the services that must run a new version, but have 0 replicas.
+
+    No task has run the files that these services take, so the version cannot become good.
+    """
     if newest.is_rollout_complete:
         return
     untried = (
@@ -103,7 +113,10 @@ def untried_service_obstacles(
 
 
 def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield the services that have yet to stay up for long enough after a crash loop."""
+    """Yield an obstacle while tasks must still stay up to show that they do not crash in a loop.
+
+    Either the tasks did crash repeatedly, or Swarm's task history is too short to tell.
+    """
     if tasks := list(tasks_delaying_success(newest, swarm, swarm.as_of)):
         names = _service_names(tasks, swarm)
         until = timestamp(max(task.seen for task in tasks) + RECOVERY_PERIOD)
@@ -127,7 +140,7 @@ def former_version_obstacles(
     swarm: SwarmView,
     configured: Collection[str] = (),
 ) -> Iterator[Obstacle]:
-    """Yield why former versions are still needed, although all tasks have the complete one.
+    """Yield why former versions are still needed, although all services run ``complete``.
 
     Args:
         configured: The names of the secrets whose aliases the bridge switches.
@@ -161,7 +174,7 @@ def former_version_obstacles(
 def _other_secret_obstacles(
     users: Sequence[SecretVersion], configured: Collection[str], swarm: SwarmView
 ) -> Iterator[Obstacle]:
-    """Yield the other secrets of a path that keep its former value in use."""
+    """Yield obstacles for other secrets of the same Vault path that still use the former value."""
     behind = sorted({version.secret for version in users if version.secret in configured})
     if behind:
         step = Step(
@@ -179,7 +192,11 @@ def _other_secret_obstacles(
 
 
 def hand_made_uses_obstacle(condition: Condition) -> Obstacle:
-    """Return the obstacle of a condition's hand-made Docker secrets, its own before others'."""
+    """Return the obstacle that hand-made Docker secrets in use may hold the former value.
+
+    It names the secret's own hand-made Docker secrets. If there are none, it names those of other
+    secrets from the same Vault path.
+    """
     own = [use for use in condition.hand_made if use.secret == condition.name]
     uses = own or condition.hand_made
     services = sorted({service for use in uses for service in use.services})
@@ -229,7 +246,7 @@ def hand_made_alias_obstacle(names: Sequence[str], condition: Condition) -> Obst
 
 
 def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
-    """Return the versions of other secrets through which a former value is in use."""
+    """Return the versions of other secrets that are in use and mirror the same former value."""
     shared = {
         version.identity
         for version in former

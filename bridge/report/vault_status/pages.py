@@ -61,7 +61,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
 
 
 def unresolved_row(condition: Condition) -> SecretRow:
-    """Return the row of a failing tree, or of a name that a service asks for in vain."""
+    """Return the row of a failing tree, or of a secret that a service names but nothing defines."""
     steps = advice.VaultUserAdviser(condition).advice()
     return SecretRow(
         secret=condition.name,
@@ -76,23 +76,30 @@ def unresolved_row(condition: Condition) -> SecretRow:
 
 
 def instance_row(hold: Hold) -> SecretRow:
-    """Return the row of a hold on all secrets, which has no name."""
+    """Return the row for a hold on all secrets. The row's secret name is empty."""
     row = unresolved_row(condition_of_instance(hold))
     return replace(row, summary=f"the whole instance is held ({hold.reason})")
 
 
 def paginate(rows: Sequence[SecretRow]) -> dict[str, RowPage]:
-    """Return the pages by path. A name alone chooses its page, so a change rewrites only one."""
+    """Distribute the rows over pages, and return the pages by their path in Vault.
+
+    A checksum of the secret's name selects a row's page, so a changed row rewrites only one page.
+    """
     return paginate_measured([measure_row(row) for row in rows])
 
 
 def measure_row(row: SecretRow) -> MeasuredRow:
-    """Measure a row, which takes far longer than to put it on a page."""
+    """Return a row with its checksum and its size in bytes.
+
+    Measuring takes far longer than paginating, so callers keep the result while the row is
+    unchanged.
+    """
     return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _size(row))
 
 
 def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
-    """Return the same as ``paginate``."""
+    """Distribute rows that are measured already over pages, and return the pages by their path."""
     count = 1
     while count < len(rows) and _largest_page(rows, count) > MAX_PAGE_BYTES:
         count *= 2
@@ -119,7 +126,11 @@ def _shortened(message: str) -> str:
 
 
 def _state(status: SecretStatus) -> tuple[str, str]:
-    """Return state and reason. The secret's own may hide a failure, or what holds its rotation."""
+    """Return the state and reason that ``list`` shows for a secret.
+
+    They can be worse than the document's own: a secret that is ``Synced`` there may have a failed
+    version, an invalid credential, a failing service or an unfinished rotation.
+    """
     if status.state in (State.SYNCED, State.ROLLING) and _has_failed(status):
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.state in (State.SYNCED, State.ROLLING) and status.lost:

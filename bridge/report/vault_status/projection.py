@@ -1,4 +1,7 @@
-"""Turns one cycle into the documents and annotations that Vault should have."""
+"""Builds from one cycle the status documents and KV annotations that the bridge writes to Vault.
+
+An annotation is a one-line summary in the custom metadata of a secret's KV path.
+"""
 
 from __future__ import annotations
 
@@ -68,8 +71,9 @@ class StatusDocuments:
     """The documents and annotations that Vault should have.
 
     Attributes:
-        documents: By path below the instance. None: the source was not read, so the stored
-            document stays and is not vouched for. Else each restart would rewrite all of them.
+        documents: By path below the instance. A value is None if the secret's source was not read.
+            The stored document then stays, so that a restart does not rewrite every document,
+            but the heartbeat lists it as outdated.
         annotations: The summary of each KV source that exists.
         pages: The rows of ``list``, by path below the instance; empty while a source is unread.
     """
@@ -82,10 +86,10 @@ class StatusDocuments:
 def build_status_documents(
     configured: Desired, world: World, plan: Plan, *, requests: RequestSettings | None = None
 ) -> StatusDocuments:
-    """Return the status of an instance after a cycle.
+    """Return all status documents, annotations and pages of an instance after a cycle.
 
     Args:
-        requests: The setting ``vault.requests``, with which ``to_do`` names requests.
+        requests: The setting ``vault.requests``. With it, next steps show how to write a request.
     """
     desired = resolve(configured, world).desired
     entries = _entries(desired, world, plan, plan.conditions, requests)
@@ -94,7 +98,7 @@ def build_status_documents(
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class _Entry:
-    """One secret's share of a projection.
+    """One secret's part of the status: its document, its row for ``list``, and its Vault paths.
 
     Attributes:
         status, row: None while its source is unread.
@@ -108,7 +112,7 @@ class _Entry:
 
 
 class StatusDocumentBuilder:
-    """Projects one cycle after another, and makes only those documents that a change can touch.
+    """Builds the status documents cycle after cycle, and rebuilds only those that may change.
 
     Args:
         annotates: Whether annotations are wanted.
@@ -128,9 +132,10 @@ class StatusDocumentBuilder:
         *,
         requests: RequestSettings | None = None,
     ) -> StatusDocuments:
-        """Return the same as ``build_status_documents``.
+        """Return the status documents after a cycle, equal to ``build_status_documents``'s.
 
-        An untouched result or document is the same object.
+        A document that no change affects is the same object as in the previous call. If no change
+        affects any document, so is the whole result.
         """
         latest, self._latest = self._latest, None  # after an error, nothing is reused
         if latest is None or latest.requests != requests:
@@ -197,7 +202,7 @@ class StatusDocumentBuilder:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class _LatestBuild:
-    """The latest projection, with the inputs that ``ChangeTracker`` does not follow."""
+    """The previous result of the builder, with the inputs that ``ChangeTracker`` does not watch."""
 
     projection: StatusDocuments
     assembled_from: object
@@ -216,7 +221,7 @@ def _entries(
     conditions: Sequence[Condition],
     requests: RequestSettings | None,
 ) -> dict[str, _Entry]:
-    """Return the entries of those conditions that are about a secret, by name."""
+    """Build the entry of each secret that is configured or still has versions, by secret name."""
     inbox = advice.RequestPath(requests, desired.instance, world.swarm.pauses) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
     causes, holds = _causes(plan), _holds_of_rotations(plan)
@@ -292,7 +297,10 @@ def _holds_of_rotations(plan: Plan) -> dict[str, tuple[Hold, ...]]:
 
 
 def _causes(plan: Plan) -> dict[str, Reason]:
-    """Return why each secret's current version is not mirrored; an earlier failure hides that."""
+    """Return for each secret why its current version is not mirrored yet.
+
+    The secret's condition may not say so, because it shows an earlier failure instead.
+    """
     causes = {h.secret: h.reason for h in plan.holds if not (h.service or h.waits)}
     actions = (action for chain in plan.chains for action in chain)
     new = (a.secret for a in actions if isinstance(a, CreateSecret | MintGeneration))
@@ -302,7 +310,7 @@ def _causes(plan: Plan) -> dict[str, Reason]:
 def _annotation(statuses: Mapping[str, SecretStatus]) -> str:
     text, *others = {status.summary for status in statuses.values()}
     if others:
-        # Good news last, where the limit cuts.
+        # Secrets without a problem come last, since the size limit cuts the end.
         ordered = sorted(statuses.items(), key=lambda item: _is_settled_and_clean(item[1]))
         text = " | ".join(f"{name}: {status.summary}" for name, status in ordered)
     if len(text.encode()) <= MAX_ANNOTATION_BYTES:
@@ -317,9 +325,11 @@ def _is_settled_and_clean(status: SecretStatus) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _SecretInCycle:
-    """One secret in one cycle; ``desired`` is None if it has left the configuration.
+    """Derives one secret's status document from one cycle.
 
-    ``world`` may hold only its group, and ``ChangeTracker`` must follow whatever is read from it.
+    ``desired`` is None if the secret has left the configuration. ``world`` may hold only the
+    objects that are linked to this secret. Whatever this class reads from ``world``,
+    ``ChangeTracker`` must watch too, or the document goes stale.
     """
 
     condition: Condition
@@ -360,7 +370,7 @@ class _SecretInCycle:
         )
 
     def paths(self) -> Iterator[str]:
-        """Yield the paths that it follows, and former ones whose value is still in use."""
+        """Yield the secret's Vault paths, including former paths whose value is still in use."""
         sources = [v.identity.source for v in self.versions if v.id in self.world.swarm.used_ids]
         sources += filter(None, (self.source, self.rotate_on)) if self.desired else ()
         for source in sources:
@@ -387,7 +397,10 @@ class _SecretInCycle:
     def _with_hand_made(
         self, status: SecretStatus, waits_for: list[Obstacle]
     ) -> tuple[SecretStatus, list[Obstacle]]:
-        """Show the condition's hand-made Docker secrets, which may hold the former value."""
+        """Report the former value as in use if a hand-made Docker secret may still hold it.
+
+        If the rollout is otherwise idle, the hand-made Docker secrets become its only obstacle.
+        """
         condition = self.condition
         if not condition.hand_made:
             return status, waits_for
@@ -501,16 +514,18 @@ class _SecretInCycle:
         return tuple(sorted(fields_used(self.desired.content) or ()))
 
     def _error(self) -> str:
-        """Return the cause alone of the failure that the secret's message is about, if any."""
+        """Return the bare cause of the failure that the secret's message reports, if any."""
         message = self.condition.message
         return next((s.error for s in self.condition.services if s.message == message), "")
 
     def _answered_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
     ) -> Iterator[Version]:
-        """Yield the last request that the newest, the complete and each failed generation answer.
+        """Yield for each relevant credential the last write to ``rotate_on`` that it fulfils.
 
-        The rule is that by which the bridge issues them, so `wait` cannot disagree with it.
+        The relevant credentials are ``newest``, ``complete`` and the failed ones. Each result has
+        the credential's number and the write's ``created_time``. The bridge issues credentials by
+        the same rule, so `wait` cannot disagree with the bridge.
         """
         path = self.rotate_on
         document = self.world.vault.result_for(path) if path else None
@@ -570,8 +585,8 @@ class _SecretInCycle:
         return message
 
     def _hold_reason(self) -> Reason | None:
-        # A lost release needs somebody, but holds up no rotation. A hand-made Docker secret is
-        # an obstacle, which names its services.
+        # A release that Swarm rolled back needs attention, but holds up no rotation. A hand-made
+        # Docker secret is reported as an obstacle instead, which names its services.
         is_apart = self.condition.reason in (Reason.RELEASE_ROLLED_BACK, Reason.HAND_MADE_IN_USE)
         if self.condition.state in (State.HELD, State.DEGRADED) and not is_apart:
             return self.condition.reason
@@ -602,7 +617,11 @@ class _SecretInCycle:
         )
 
     def _restorable_version(self) -> int | None:
-        """Return an earlier good version that tasks still use, so it was hardly revoked."""
+        """Return the number of a version that ``vault kv rollback`` could restore; None if none.
+
+        It is an earlier good version that is readable in Vault and still in use, so its value is
+        unlikely to be revoked.
+        """
         vault, used = self.world.vault, self.world.swarm.used_ids
         document = vault.result_for(self.source)
         if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
@@ -625,7 +644,7 @@ def _current_kv_version(source: Source, vault: VaultView) -> Version | None:
 
 
 def _expiry(condition: Condition, now: float) -> float | None:
-    """Return the end of the credential in use; unlike its lease's, no renewal moves it."""
+    """Return when the credential in use expires even if it is renewed; None if that is unknown."""
     lease = condition.running_lease
     if lease is None:
         return None
@@ -633,7 +652,7 @@ def _expiry(condition: Condition, now: float) -> float | None:
         return None  # it has stopped working early, at an unknown time
     if lease.invalidated_by == InvalidatedBy.EXPIRY:
         return lease.hard_end or lease.lease_ends
-    # Each lookup gives a slightly different time, and each would be written.
+    # Round down: each lookup gives a slightly different time, which would cause a write to Vault.
     return lease.hard_end and lease.hard_end // 60 * 60
 
 

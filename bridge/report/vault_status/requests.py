@@ -1,4 +1,7 @@
-"""The document ``requests``, with the answers to requests in Vault, and their policy rules."""
+"""Builds the status document ``requests``, which has the answers to requests written to Vault.
+
+The module also has the policy rules for reading and for writing those requests.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,13 @@ REQUESTS = "requests"
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestsStatus:
-    """Whether requests are read, and what became of the latest ones.
+    """The document that says whether the bridge reads requests, and how it answered the latest.
 
     Attributes:
         state: ``Reading``, ``Starting``, ``Unreadable`` or ``Off``.
         message: Why the state is not ``Reading``.
-        summary: The latest answer in one line, after those of that day for lost requests.
+        summary: The latest answer in one line. Recent answers for requests that Vault dropped
+            before the bridge read them come before it.
         answers: Newest first.
     """
 
@@ -32,7 +36,7 @@ class RequestsStatus:
 
 
 def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | None:
-    """Return the status of the requests; None if they were never on."""
+    """Return the document ``requests``; None if ``vault.requests`` has never been in use."""
     log = swarm.vault_requests
     if not configured and log.read_from is None:
         return None
@@ -82,7 +86,7 @@ def answer_line(answer: RequestAnswer) -> str:
 
 
 def reading_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the bridge's rules. It cannot write a request."""
+    """Return the policy rules that let the bridge read requests, but not write them."""
     if vault.requests is None:
         return ()
     mount, path = vault.requests.mount, vault.requests.path(instance)
@@ -93,7 +97,11 @@ def reading_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
 
 
 def requester_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the rules for people who may ask. They cannot read what others wrote by mistake."""
+    """Return the policy rules for people who may write requests.
+
+    They may not read the path, since somebody else may have written a secret value there by
+    mistake.
+    """
     if vault.requests is None:
         return ()
     mount, path = vault.requests.mount, vault.requests.path(instance)

@@ -9,7 +9,7 @@ from bridge.sources.kv.source import KvPath
 
 
 def status_writer_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the bridge's rules, which leave the status of other instances out."""
+    """Return the policy rules that let the bridge write its own instance's status, and no other."""
     status = vault.status
     if status is None:
         return ()

@@ -1,7 +1,11 @@
-"""Judges a rotation by the status documents of one instance. Pure.
+"""Decides the result of ``wait`` from the status documents of one instance.
 
-Success needs positive evidence: a recent heartbeat that vouches for the index and for each
-document, and documents that have seen Vault's current version. All times are Vault's.
+Say that the user has written version 2, while the secret's document still says `Synced` for version
+1. That is no success: the bridge has not seen version 2 yet. Success needs a recent heartbeat that
+says that the index and each document are up to date, and documents that have seen Vault's current
+version.
+
+The module is pure. All times come from Vault's clock.
 """
 
 from __future__ import annotations
@@ -34,17 +38,20 @@ HEARTBEAT_LEEWAY = 15.0
 """Seconds by which a heartbeat may be late, or ahead of the clock of the Vault node queried."""
 
 RECENT_WRITE_SECONDS = 300.0
-"""Seconds after which a version is probably not the one that the user believes to have written."""
+"""A version older than this many seconds is probably not the write that the user has just made."""
 
 _RESTARTING = {
     "Stopped": "the bridge has just stopped, and is probably restarting",
     "Failing": "the bridge has just been interrupted, as when `deploy` restarts it",
 }
-"""The words for a heartbeat's state while it is new. `deploy` also restarts the engine's proxy."""
+"""The progress text for a bridge that has only just stopped or begun to fail, by its state.
+
+A restart by `deploy` can show as ``Failing``, since `deploy` also restarts the engine's proxy.
+"""
 
 
 class WaitResult(StrEnum):
-    """The result for one secret or one instance."""
+    """The result of ``wait`` for one secret or one instance."""
 
     DONE = "done"
     SKIPPED = "skipped"
@@ -68,17 +75,17 @@ EXIT_CODES = {
 
 @dataclass(frozen=True, slots=True)
 class WaitVerdict:
-    """A result with its explanation.
+    """A result of ``wait``, with its message and the next steps.
 
     Attributes:
         lasted: Seconds for which the result is known to have applied.
         ends_in: Seconds until a hold lifts by itself, if that is known.
-        reached: Whether all tasks have the version, so that only the former value is awaited.
+        reached: Whether all tasks have the version, and only the former value is still in use.
         revocable_value_text: The words for the value that may be revoked now, such as ``v6``; else
             empty.
         freed: Each value that may be revoked, where ``revocable_value_text`` has only the last
             one's number; empty if the bridge does not list them.
-        docker_name: The Docker secret that tasks have, unless the number says it all.
+        docker_name: The Docker secret that tasks have; None if the version number identifies it.
         keep_former: Whether the former value must stay valid unless the result is ``DONE``.
         is_imminent: Whether another verdict usually follows within moments.
         is_advancing: Whether a service rolls, bakes, or waits for its turn.
@@ -116,7 +123,8 @@ class WaitGoal:
     Attributes:
         wanted: The awaited version; its ``created`` is empty for a generation of a role.
         current: Vault's current version; None for a role.
-        changed_elsewhere: Whether it changed a value in some instance, see ``changes_a_value``.
+        changed_elsewhere: Whether ``wanted`` changed a value in any instance, see
+            ``changes_a_value``.
         is_request: Whether the path is only a ``rotate_on``. Messages then leave out its version
             numbers, which readers would take for those of the credential.
         age: Seconds between the write of ``wanted`` and the start of ``wait``; None if unknown.
@@ -137,7 +145,7 @@ class WaitGoal:
 
     @property
     def awaited_text(self) -> str:
-        """The words for what is awaited."""
+        """The awaited version or credential as messages name it: ``v2 of secret/shop/db``."""
         if self.is_request:
             return f"the credential requested at {self.path}"
         return f"v{self.wanted.version} of {self.path}"
@@ -152,7 +160,8 @@ class InstanceDocuments:
     Attributes:
         folder: ``MOUNT/PREFIX/INSTANCE``.
         age: Seconds since the heartbeat was written.
-        answered: False until the heartbeat answers our write to the trigger.
+        answered: False until the heartbeat shows that the bridge saw ``wait``'s write to the
+            poll trigger.
         now: Vault's time, seconds since the epoch.
     """
 
@@ -166,9 +175,10 @@ class InstanceDocuments:
 
 
 def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, WaitVerdict]:
-    """Return a verdict by secret, or under the empty name one on the whole instance.
+    """Return the verdict of ``wait`` on each secret that mirrors the awaited path, by name.
 
-    The result is empty if a running instance does not mirror the path.
+    A verdict on the whole instance, as when its bridge is absent, has the empty name. The result is
+    empty if a running instance does not mirror the path.
     """
     heartbeat, index = instance.heartbeat, instance.index
     absence = absent_bridge_verdict(instance)
@@ -194,7 +204,11 @@ def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, Wait
 
 
 def absent_bridge_verdict(instance: InstanceDocuments) -> WaitVerdict | None:
-    """Return why no document of an instance can be trusted; None if its bridge runs."""
+    """Return the verdict ``AWAY`` if an instance has no working bridge; None if its bridge runs.
+
+    The heartbeat is then missing, late, dated in the future, or not ``Running``. None of the
+    instance's documents can be trusted.
+    """
     heartbeat = instance.heartbeat
     if heartbeat is None:
         return WaitVerdict(
@@ -225,7 +239,7 @@ def _retirement_advice(instance: InstanceDocuments) -> str:
 
 
 def outdated_document_verdict(heartbeat: HeartbeatDocument | None, key: str) -> WaitVerdict:
-    """Return why a document is unusable: it is missing, or the heartbeat does not vouch for it."""
+    """Return the verdict for a document that is missing, or that the heartbeat calls outdated."""
     if heartbeat is None or heartbeat.vouches_for(key):
         return WaitVerdict(WaitResult.AWAY, f"the document {key} is missing or not understood")
     if heartbeat.message:
@@ -250,7 +264,7 @@ def _covering_trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
 
 
 def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
-    """Yield the secrets that trees will make of a path once they have listed it."""
+    """Yield the name and verdict of each secret that a tree has yet to mirror from a path."""
     for tree, name in _covering_trees(path, index):
         if name in index.unresolved or (tree.mirror_all and path not in index.paths):
             reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
@@ -332,7 +346,10 @@ def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> W
 
 
 def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
-    """Judge a failed version. Waiting cannot cure it, so its verdict always has a step."""
+    """Return the verdict for an awaited version that has failed.
+
+    Waiting longer cannot help, so the verdict always has a next step.
+    """
     has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
     if _is_superseded(goal, status) or has_successor:
         message = (
@@ -378,13 +395,17 @@ def _has_current_content(goal: WaitGoal, status: SecretStatus) -> bool:
 
 
 def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueState:
-    """Return the state of the value that the rotation to the wanted version replaces."""
+    """Return whether the value that the awaited version replaces is still in use.
+
+    If several versions in a row have the same content, the answer may be about the value before the
+    first of them.
+    """
     if status.since is None or not _has_current_content(goal, status):
         return status.former
     if goal.wanted == goal.current and status.former in ("in use", "none"):
         return status.former
     if goal.wanted != status.since and not _belongs_to_rotation(goal.wanted, status):
-        # It may be a rotation that missed its field, after which the value in use would be revoked.
+        # The write may have missed the field. "unused" would then get the value in use revoked.
         return "unchanged"
     if goal.wanted == goal.current and status.former == "unused":
         return "unused"
@@ -392,7 +413,10 @@ def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueStat
 
 
 def _belongs_to_rotation(repeat: Version, status: SecretStatus) -> bool:
-    """Return whether a version with the content of ``since`` came before that was confirmed."""
+    """Return whether a write that repeats the content of ``since`` is part of the same rotation.
+
+    That is so if the bridge mirrored the repeat before the rotation to that content was confirmed.
+    """
     if not status.services:
         return False  # nothing ever confirms its rotation, so any later write would count
     if status.through is None:
@@ -421,7 +445,11 @@ def _answers_request(credential: Version, request: Version, status: SecretStatus
 
 
 def _unread_version_verdict(unseen: str, status: SecretStatus) -> WaitVerdict:
-    """Judge a document that predates the current version: most of its holds do too."""
+    """Return the verdict for a secret whose document has not seen Vault's current version.
+
+    The document's holds are about an older version, and are ignored. Only those that keep the
+    bridge from reading Vault count.
+    """
     if status.reason in VAULT_UNAVAILABLE:
         return _verdict_from_status(WaitResult.AWAY, status)
     if status.reason in (Reason.PERMISSION_DENIED, Reason.VAULT_REFUSED):
@@ -432,7 +460,10 @@ def _unread_version_verdict(unseen: str, status: SecretStatus) -> WaitVerdict:
 def _superseded_version_verdict(
     goal: WaitGoal, status: SecretStatus, *, complete: bool
 ) -> WaitVerdict:
-    """Judge an earlier version. A later one may bring the former value back, so none is unused."""
+    """Return the verdict for an awaited version that a later version has superseded.
+
+    The later version may bring the former value back, so this verdict never calls a value unused.
+    """
     if complete and status.rollout == "held" and not goal.until_unused:
         # the status's advice is on the later version
         return WaitVerdict(WaitResult.DONE, status.summary)
@@ -469,7 +500,7 @@ def _complete_rotation_verdict(
 
 
 def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
-    """Judge a write that replaced no value, as when it misspelt the name of its field."""
+    """Return the verdict for a write that changed no value in use, as with a misspelt field."""
     steps = ["revoke nothing: tasks still use the value that they had before this write"]
     if status.fields:
         fields = " or ".join(f"`{name}`" for name in status.fields)
@@ -506,13 +537,13 @@ def _incomplete_rotation_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVe
 
 
 def _is_issued(goal: WaitGoal, status: SecretStatus) -> bool:
-    """Return whether a credential answers a request, even if it has yet to prove itself."""
+    """Return whether a credential was issued for the awaited request, even one not yet good."""
     return any(_answers_request(answer, goal.wanted, status) for answer in status.answers or ())
 
 
 def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdict:
     of_another_version = status.reason == Reason.ROLL_FAILED and result != WaitResult.FAILED
-    message = mask_stored_text(status.error or status.message)  # an older bridge may not have
+    message = mask_stored_text(status.error or status.message)  # older bridges did not mask
     explain = with_cause if status.cause is None else summary_with_message
     text = explain(status.summary, "" if of_another_version else message, status.state)
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}

@@ -1,4 +1,4 @@
-"""Words a secret's summary for a reader who has access only to Vault."""
+"""Writes the one-line summary of a secret for a user who can reach Vault, but not the swarm."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ _ALTHOUGH_IN_USE = {
     Reason.KIND_UNKNOWN: "it is not confirmed",
     Reason.UNMAPPED: "the bridge no longer follows its source",
 }
-"""The problem of a secret whose tasks all have the newest version, which is therefore not held."""
+"""By reason, the end of the summary "v2 is in use, but ...", if tasks have the newest version."""
 
 
 def _named(version: int | VersionName) -> str:
@@ -73,13 +73,16 @@ def secret_summary(
     is_issuing: bool = False,
     name: VersionName | None = None,
 ) -> str:
-    """Return one line, which stays the same while a rollout goes from task to task.
+    """Return a secret's status in one line, such as "v2 is being rolled out".
+
+    The line does not change while a rollout goes from task to task.
 
     Args:
-        failed: See ``failure``; empty unless the current version has failed.
+        failed: See ``failure_summary``; empty unless the current version has failed.
         reason: Why the current version is held, if it is.
         in_use: The versions that tasks have.
-        has_current: Whether the current one is among them; a deleted path counts from 1 again.
+        has_current: Whether tasks have the current version. The numbers in ``in_use`` cannot tell,
+            since a deleted path counts from 1 again.
         is_issuing: Whether a new credential is due, which has no number yet.
         name: The name of the current version, once it is mirrored.
     """
@@ -138,7 +141,7 @@ def _problem(status: SecretStatus, reason: Reason) -> str:
 
 
 def hidden_failures_suffix(condition: Condition) -> str:
-    """Return a summary's suffix on the services that fail while their state says otherwise."""
+    """Return a suffix such as "; api is failing" for services whose state hides their failure."""
     names = [service.name for service in condition.services if service.hidden_failure]
     if not names:
         return ""
@@ -157,12 +160,15 @@ def credential_warnings_suffix(condition: Condition) -> str:
 
 
 def overdue_suffix(status: SecretStatus) -> str:
-    """Return a summary's suffix on ``max_age``."""
+    """Return a summary's suffix if the value is older than ``max_age``; otherwise empty."""
     return f"; a rotation is overdue since {status.overdue_at}" if status.overdue else ""
 
 
 def valid_certificates_suffix(status: SecretStatus) -> str:
-    """Return a summary's suffix on former certificates, which work for whoever has their key."""
+    """Return a summary's suffix on replaced certificates that are still valid; may be empty.
+
+    Whoever has the private key of such a certificate can still use it.
+    """
     former = [certificate for certificate in status.certificates if certificate.former]
     if status.lost:  # the summary says that the one in use is not valid
         former = [c for c in former if c.version != status.running_version]
@@ -176,7 +182,10 @@ def valid_certificates_suffix(status: SecretStatus) -> str:
 
 
 def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> SecretStatus:
-    """Add the obstacles to the summary, and their steps to a ``to_do`` that is empty."""
+    """Return the status with the obstacles appended to its summary.
+
+    If the status has no ``to_do``, the obstacles' steps become its ``to_do``.
+    """
     shown, hidden = obstacles[:MAX_OBSTACLES], len(obstacles[MAX_OBSTACLES:])
     texts = [obstacle.text for obstacle in shown] + ([f"and {hidden} more"] if hidden else [])
     to_do = status.to_do or _for_operators(shown)
