@@ -190,8 +190,8 @@ class Metrics:
     def _leader_metrics(self, bridge_state: BridgeState, content_type: str) -> bytes:
         """Return the metrics that only the leader exports; empty if another bridge may lead.
 
-        During an outage of the swarm, any bridge exports the expiry times of its credentials
-        instead.
+        During an outage of the swarm, a bridge with leased credentials exports their expiry times
+        instead, whether or not it led.
         """
         if outage := bridge_state.vitals.outage:
             # The states are unknown now, but the alerts on expiries must still be able to fire.

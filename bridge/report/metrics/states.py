@@ -190,7 +190,7 @@ def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
 
 
 def _certificate_expiry(condition: Condition) -> float | None:
-    """Return when the certificate in use expires; None if the secret has no certificate.
+    """Return when the certificate in use expires; None if the secret in use is no certificate.
 
     If no task has a version of the secret, the newest certificate counts.
     """

@@ -49,7 +49,7 @@ class Problem:
 
     Attributes:
         cause: A ``Reason``, or ``SWARM_UNAVAILABLE``.
-        version: For a failed roll, the secret's newest version, so that the failure of a later
+        version: For a degraded service, the secret's newest version, so that the failure of a later
             version is a new problem. Otherwise 0.
     """
 
@@ -157,6 +157,7 @@ def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, st
 
     An outage is always a hold, which is reported only after ``held_after``. If a credential expires
     soon, or the expiry times are unknown, it is also a danger to leases, which is reported at once.
+    The danger only waits out a leader election among the managers, if the deadline allows that.
     """
     description = f"{error}. {describe_outage(outage)}"
     problems = {Problem(ProblemSubject(Topic.HELD, "", ""), SWARM_UNAVAILABLE): description}
@@ -216,7 +217,7 @@ def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) ->
     """Return whether the notification of a failed roll covers a hold, which then needs none.
 
     That is so if the held service itself has failed, or is held because the version failed on
-    another service.
+    another service. An expiring lease is never covered.
     """
     if hold.reason == Reason.LEASE_ENDING:
         return False  # the failure does not name the deadline

@@ -30,14 +30,14 @@ _TITLES = {
     Attention.CURRENT: "Current",
 }
 _MIN_ROWS_FOR_CAUSES = 4
-"""A section with at least this many rows shows in its heading how many have each reason."""
+"""From this many rows on, a section other than "Current" counts their reasons in its heading."""
 
 
 def page_of(bridge_state: BridgeState, query: Query) -> PageView:
     """Return the content of the status page.
 
-    The secrets in the worst state come first. Secrets in the same state keep the configuration's
-    order.
+    The secrets in the worst state come first. Secrets with the same status icon keep the
+    configuration's order.
     """
     report = bridge_state.seen
     context = RowContext.of(bridge_state)

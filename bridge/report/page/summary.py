@@ -158,7 +158,7 @@ _MOST_DEADLINES = 10
 
 
 def _deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
-    """Yield a banner for each credential that expires first while the swarm is unreachable."""
+    """Yield banners for the credentials that expire soonest while the swarm is unreachable."""
     earliest = sorted((at, name) for name, at in outage.deadlines.items())[:_MOST_DEADLINES]
     for at, name in earliest:
         when = f"ends {relative_time(at - now)}" if at > now else f"ended {ago(now - at)}"

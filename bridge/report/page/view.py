@@ -405,7 +405,7 @@ class Lease:
 
     @property
     def condition(self) -> LeaseCondition:
-        """The same lease as the class that the page shows."""
+        """This lease converted to a ``LeaseCondition``, which is the class that the page shows."""
         values = asdict(self)
         return LeaseCondition(lease_ends=values.pop("ends"), **values)
 

@@ -1,7 +1,7 @@
 """Writes the shell script that sets up Vault for a configuration: `vault-bridge policy --commands`.
 
-Without `--force`, the script stops if a role exists with other policies. The role may belong to
-another bridge, which would lose its rights at its next login.
+Without `--force`, the script stops if an existing role has only other policies. The role may belong
+to another bridge, which would lose its rights at its next login.
 """
 
 from __future__ import annotations

@@ -79,8 +79,8 @@ _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_B
 def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> Iterator[str]:
     """Yield the messages and next steps of many secrets, shortened for the overview of ``status``.
 
-    Each secret gets only its first step, and at most one message on the normal progress of its
-    rollout.
+    Each secret gets at most one message on the normal progress of its rollout, and only its first
+    step. All steps are shown for ``KindUnknown``, and for a hold on all secrets.
     """
     messages = []
     with_progress = set()

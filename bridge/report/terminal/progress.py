@@ -152,8 +152,8 @@ def _rolls(
 ) -> dict[str, RollProgress]:
     """Return the progress of each running rollout, by the name of the service.
 
-    A failed rollout and its rollback are shown as one line, whose time counts from the start of the
-    failed rollout.
+    The record of a failed rollout stays open until the service is rolled back. So the rollout and
+    its rollback are shown as one line, whose time counts from the start of the failed rollout.
     """
     rolls: dict[str, RollProgress] = {}
     for name, conditions in services.items():
@@ -296,7 +296,10 @@ def _other_waits(conditions: Collection[Condition], rolls: Collection[str]) -> t
 
 
 def _retirement_lines(conditions: Collection[Condition]) -> Iterator[str]:
-    """Yield a line for each replaced credential, with what the bridge does to it next."""
+    """Yield a line for each replaced credential, with what the bridge does to it next.
+
+    These lines are shown only if nothing else is waited for.
+    """
     for condition in conditions:
         newest = max((lease.version for lease in condition.leases), default=0)
         for lease in condition.leases:

@@ -168,7 +168,7 @@ class VaultUserAdviser:
         return _RERUN_PIPELINE if self._is_for_pipeline(step) else step.text
 
     def _who_must_act(self, step: Step) -> str:
-        """Return who must take a step; empty if the reader can."""
+        """Return whom to ask for a step; empty if a user with access only to Vault can take it."""
         if isinstance(step.action, Wait) or self._sentence_with_vault_command(step):
             return ""
         return _OWNER_NAMES.get(step.by, "")

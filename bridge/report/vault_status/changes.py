@@ -77,7 +77,7 @@ class ChangeTracker:
         return touched | LinkedObjects(frozenset((*also, *_changed_conditions(former_plan, plan))))
 
     def dependencies_of(self, touched: LinkedObjects) -> LinkedObjects:
-        """Return all objects from which the status of the touched secrets is derived."""
+        """Return the secrets and services on which the status of the ``touched`` ones depends."""
         return self._links.group_of(touched.keys | touched.shared)
 
     def _note_deletion_times(self, before: VaultView | None, after: VaultView) -> None:

@@ -110,7 +110,8 @@ def former_value_state(
     """Return whether the value that services had before ``complete`` may be revoked.
 
     Only "unused" means yes. "in use" means that the value may still be needed, "unchanged" that
-    ``complete`` has the same value, and "none" that there was no former value.
+    ``complete`` has the same value. "none" means that no former version is known, or that no
+    service uses the KV secret and no alias holds a former version.
     """
     if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
@@ -232,9 +233,12 @@ def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collect
 def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool:
     """Return whether it is too early to report a KV version as failed.
 
-    That is so until a service has finished its rollback, and in a cycle that withdraws the blame
-    from the version. Until then, `wait` must not advise a return to the former value, which may be
-    revoked.
+    That is so while all services on which the version failed are still rolling back. For a version
+    that is quarantined for all services, one service that is rolling back is enough. It is also so
+    in a cycle that withdraws the blame from the version.
+
+    Until a service has shown that it works without the version, `wait` must not advise a return to
+    the former value, which may be revoked.
     """
     if failed.leased:
         return False

@@ -79,7 +79,7 @@ def _cell(value: object) -> str:
 
 
 def notes_on_max_age(listings: Sequence[InstanceListing]) -> Iterator[str]:
-    """Yield a line for each instance whose secrets lack ``max_age``, and so are never overdue."""
+    """Yield a line per instance with the secrets that lack ``max_age``, so are never overdue."""
     for listing in listings:
         if listing.state != RUNNING:
             continue

@@ -42,8 +42,8 @@ def with_next_read(
 ) -> WaitVerdict:
     """Add the time of the bridge's next read to a verdict that this read may change.
 
-    A hold that comes from a failed read counts as unconfirmed until the bridge has had time to read
-    the path again.
+    A hold that the next read may lift, as for a denied path or a deleted version, counts as
+    unconfirmed until the bridge has had time to read the path again.
 
     Args:
         started: When ``wait`` began.

@@ -93,7 +93,7 @@ def untried_service_obstacles(
 ) -> Iterator[Obstacle]:
     """Yield obstacles for the services that must run a new version, but have 0 replicas.
 
-    No task has run the files that these services take, so the version cannot become good.
+    Each of these services takes a file that no task has run, so the version cannot become good.
     """
     if newest.is_rollout_complete:
         return

@@ -399,7 +399,9 @@ class _SecretInCycle:
     ) -> tuple[SecretStatus, list[Obstacle]]:
         """Report the former value as in use if a hand-made Docker secret may still hold it.
 
-        If the rollout is otherwise idle, the hand-made Docker secrets become its only obstacle.
+        No version is complete while a service uses one of this secret's own hand-made Docker
+        secrets. If the rollout is otherwise idle, the hand-made Docker secrets become its only
+        obstacle.
         """
         condition = self.condition
         if not condition.hand_made:

@@ -248,7 +248,7 @@ def outdated_document_verdict(heartbeat: HeartbeatDocument | None, key: str) -> 
 
 
 def _covering_trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
-    """Yield each tree that covers a path, and the name that the path has in it."""
+    """Yield each tree that covers a Vault path, with the secret name that it gives the path."""
     for entry in index.trees:
         tree = Tree(
             place=KvPrefix("", "", ""),
@@ -395,7 +395,7 @@ def _has_current_content(goal: WaitGoal, status: SecretStatus) -> bool:
 
 
 def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueState:
-    """Return whether the value that the awaited version replaces is still in use.
+    """Return the state, such as "unused", of the value that the awaited version replaces.
 
     If several versions in a row have the same content, the answer may be about the value before the
     first of them.
@@ -447,8 +447,8 @@ def _answers_request(credential: Version, request: Version, status: SecretStatus
 def _unread_version_verdict(unseen: str, status: SecretStatus) -> WaitVerdict:
     """Return the verdict for a secret whose document has not seen Vault's current version.
 
-    The document's holds are about an older version, and are ignored. Only those that keep the
-    bridge from reading Vault count.
+    Most of the document's holds are about an older version, and are ignored. Only the holds that
+    keep the bridge from reading Vault count.
     """
     if status.reason in VAULT_UNAVAILABLE:
         return _verdict_from_status(WaitResult.AWAY, status)
@@ -515,7 +515,7 @@ def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdic
 
 
 def _was_pruned(status: SecretStatus) -> bool:
-    """Return whether services had another value, of which no Docker secret is left."""
+    """Return whether services had a former value whose Docker secrets are all pruned by now."""
     return status.former == "none" and status.before_since == "unused" and bool(status.services)
 
 
