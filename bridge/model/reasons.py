@@ -10,7 +10,7 @@ from typing import Self
 
 
 class State(StrEnum):
-    """The state of a secret, or of one service with regard to it."""
+    """The state of a secret, or the state of one service with regard to a secret."""
 
     SYNCED = "Synced"
     ROLLING = "Rolling"
@@ -21,17 +21,17 @@ class State(StrEnum):
 class ReasonFamily(Enum):
     """A group of reasons that several modules treat alike."""
 
-    VAULT_AWAY = auto()  # all of Vault may be out: it is transient, or affects every path
+    VAULT_AWAY = auto()  # Vault cannot be used: the error is transient, or affects every path
     DB_AWAY = auto()  # Vault answers, but its database does not
-    MISSING = auto()  # Vault lacks what it had, or what is configured; a second read confirms it
+    MISSING = auto()  # a path, mount, role or version is not in Vault; a second read confirms it
     WITHDRAWN = auto()  # the current version is deleted or destroyed
     CONTENT = auto()  # a version in Vault cannot become a Docker secret
-    FAILED = auto()  # a version is quarantined, and another value is the cure
+    FAILED = auto()  # a version is quarantined, so another value is needed
     BLOCKED = auto()  # no task starts, whatever its version; the rollout is retried
-    GATE = auto()  # a sound version waits for a decision or a time
+    GATE = auto()  # a usable version waits for an operator, a wave or a window
     LEASE = auto()  # the credential in use is in danger
-    DEPLOY = auto()  # a deploy may have brought it about
-    NOT_GIVEN = auto()  # a service is listed, or asks for a secret, in vain
+    DEPLOY = auto()  # a deploy may be the cause
+    NOT_GIVEN = auto()  # a listed service is missing, or a service's label is refused
     UNMAPPED = auto()  # the secret was mirrored, and has left the configuration
     OTHER = auto()
 
@@ -47,22 +47,22 @@ class Owner(Enum):
 
 
 class Alert(Enum):
-    """Whether a secret that is ``Held`` or ``Degraded`` for a reason needs an operator."""
+    """Whether an operator must be alerted when this reason makes a secret held or degraded."""
 
     YES = auto()
     NO = auto()  # the hold is intended, or lasts until somebody else's update finishes
 
 
 class EffectOfExpiry(Enum):
-    """The effect on a hold when the credential in use is about to expire."""
+    """What happens to a hold when the credential in use is about to expire."""
 
-    STAYS = auto()  # it still keeps the replacement away, which raises an alarm
-    LIFTS = auto()  # the replacement overrides it
-    APART = auto()  # it never holds up a replacement
+    STAYS = auto()  # the hold still blocks the new credential, which raises an alarm
+    LIFTS = auto()  # the new credential is rolled out in spite of the hold
+    APART = auto()  # the hold never blocks a new credential
 
 
 _PROGRESS = ReasonFamily.OTHER, Owner.NOBODY, Alert.YES, EffectOfExpiry.STAYS
-"""The traits of a reason for work that goes on by itself. Should it ever hold, that is a fault."""
+"""The traits of the reasons for normal progress. A lasting hold with such a reason is a fault."""
 
 
 class Reason(StrEnum):
@@ -544,7 +544,7 @@ def _reasons_in(*families: ReasonFamily) -> frozenset[Reason]:
 # As sets, these also match the text of a stored reason, which may be from a newer release.
 VAULT_UNAVAILABLE = _reasons_in(ReasonFamily.VAULT_AWAY)
 UNREACHABLE = _reasons_in(ReasonFamily.VAULT_AWAY, ReasonFamily.DB_AWAY)
-# as after a restore
+# Vault no longer has or grants something, as after a restore.
 GONE_FROM_VAULT = _reasons_in(ReasonFamily.MISSING) | {Reason.PERMISSION_DENIED}
 NOT_CONFIGURED = _reasons_in(ReasonFamily.UNMAPPED)
 NEEDS_NOBODY = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
@@ -554,4 +554,4 @@ HOLDS_ROTATION = frozenset((Reason.WINDOW_CLOSED, Reason.RETIRING, Reason.LEASE_
 
 
 ADVANCING = frozenset((Reason.ROLLING, Reason.BAKING))
-"""The reasons of a service whose rollout ends by itself, in a proof or a failure."""
+"""The reasons of a rollout in progress, which will succeed or fail without an operator."""

@@ -1,1 +1,1 @@
-"""Next steps as values: their types, the steps for each reason, and their plain wording."""
+"""The next steps that the bridge advises: their types, their text, and those for each reason."""

@@ -1,4 +1,4 @@
-"""Words steps for a reader with a shell on the swarm."""
+"""Formats next steps as sentences, for an operator who has a shell on the swarm."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -
     """Return steps as sentences, without the last full stop.
 
     Args:
-        name, service: The words for the secret and the affected service in commands.
+        name, service: The names of the secret and the affected service, to put into commands.
     """
     return steps_as_paragraph(steps, lambda step: operator_sentence(step, name, service))
 
@@ -23,7 +23,7 @@ def steps_as_paragraph(steps: Iterable[Step], sentence_of: Callable[[Step], str]
 
 
 def linked_sentences(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> list[str]:
-    """Return the sentence of each step, linked to the one before by "Then" or "Or"."""
+    """Return a sentence for each step; all but the first begin with "Then" or "Or"."""
     sentences: list[str] = []
     for step in steps:
         link = "Then " if step.then else "Or "
@@ -32,7 +32,7 @@ def linked_sentences(steps: Iterable[Step], sentence_of: Callable[[Step], str]) 
 
 
 def operator_sentence(step: Step, name: str, service: str) -> str:
-    """Return the sentence of one step."""
+    """Return one step as a sentence, with the shell command or configuration key that it needs."""
     match step.action:
         case Command() as command:
             return step_sentence(step, _command_line(command, name))
@@ -50,7 +50,7 @@ def operator_sentence(step: Step, name: str, service: str) -> str:
 
 
 def step_sentence(step: Step, code: str | None = None, *, suffix: str = "") -> str:
-    """Return a step's purpose and condition, followed by the code that carries it out."""
+    """Return a step's text and condition, followed by ``code`` and the step's page in the docs."""
     text = step.text + suffix
     if step.when:
         text += f", if {step.when}"

@@ -8,19 +8,22 @@ from typing import Literal
 
 
 class RequestChannel(Enum):
-    """The way by which a request came, which is also the way for the next one."""
+    """How an operator sent a request: from a shell, or by a write to Vault.
+
+    A reply spells the commands that it suggests for the same channel.
+    """
 
     SHELL = auto()
     VAULT = auto()
 
     def command(self, command: Literal["approve", "resume", "retry"], secret: str = "") -> str:
-        """Return a command in backticks; without a secret, it is for all."""
+        """Return a command in backticks. Without ``secret``, the command applies to all secrets."""
         if self is RequestChannel.VAULT:
             return f"`command={command} secret={secret}`" if secret else f"`command={command}`"
         return f"`vault-bridge {command} {secret}`" if secret else f"`vault-bridge {command}`"
 
     def resume(self, secret: str, paused: Collection[str]) -> str:
-        """Return the command that resumes a secret. A global pause can only be lifted for all."""
+        """Return the command that resumes a secret, or resumes all secrets if all are paused."""
         return self.command("resume", "" if "" in paused else secret)
 
     def flag(self, flag: Literal["all-waves", "outside-windows"]) -> str:
@@ -31,5 +34,5 @@ class RequestChannel(Enum):
 
     @property
     def reason(self) -> str:
-        """The name of the option that says why."""
+        """The name of the option with which an operator gives the reason for a request."""
         return "`reason`" if self is RequestChannel.VAULT else "--reason"

@@ -9,17 +9,17 @@ from bridge.model.advice.traits import SourceTrait, traits_of
 from bridge.model.reasons import Owner, Reason
 
 SERVICE = "SERVICE"
-"""The word in a command that stands for the affected service."""
+"""The placeholder for the affected service's name in a shell command."""
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A request to the bridge about the secret.
+    """A ``vault-bridge`` command that a step advises for a secret, such as ``retry``.
 
     Attributes:
         to: The number or the Docker name of a rollback's target; None for the default.
-        for_all: Whether it is for all secrets instead.
-        secrets: The secrets that it is for instead, if it names several.
+        for_all: Whether the command applies to all secrets.
+        secrets: The secrets that the command names; empty for the secret that the step is about.
     """
 
     name: Literal["adopt", "approve", "forget", "resume", "resync", "retry", "rollback", "rotate"]
@@ -32,16 +32,16 @@ class Command:
 
     @property
     def form(self) -> str:
-        """The name with the flag, as ``Condition.futile_commands`` has it."""
+        """The command's name and flag, spelled as in ``Condition.futile_commands``."""
         return f"{self.name} --{self.flag}" if self.flag else self.name
 
 
 @dataclass(frozen=True, slots=True)
 class Shell:
-    """Any other command.
+    """A shell command that a step advises, given word by word.
 
     Attributes:
-        only_shows: Whether it changes nothing.
+        only_shows: Whether the command only prints information.
     """
 
     words: tuple[str, ...]
@@ -50,7 +50,10 @@ class Shell:
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A key to set, in the configuration or a stack's file; without a value, the user picks one."""
+    """Advice to set a key in the configuration or a stack file.
+
+    If ``value`` is None, the user chooses the value.
+    """
 
     key: str
     value: str | None = None
@@ -58,10 +61,11 @@ class Setting:
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """A new version at the secret's KV path.
+    """Advice to write a new version to the secret's KV path.
 
     Attributes:
-        corrects: Whether the current version is bad, so that an earlier one may do instead.
+        corrects: Whether the current version is bad, so that returning to an earlier version may
+            help too.
     """
 
     corrects: bool = False
@@ -69,17 +73,17 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Undelete:
-    """The restoration of the secret's current version."""
+    """Advice to undelete the secret's current version in Vault."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReplaceIssuer:
-    """Another issuer for the secret's PKI role."""
+    """Advice to give the secret's PKI role another issuer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """No action: the hold is intended, or ends by itself."""
+    """Advice to do nothing, because the hold is intended or lifts by itself."""
 
 
 StepAction = Command | Shell | Setting | Write | Undelete | ReplaceIssuer | Wait
@@ -87,19 +91,20 @@ StepAction = Command | Shell | Setting | Write | Undelete | ReplaceIssuer | Wait
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One thing that somebody can do about a reason.
+    """One piece of advice: something that a person can do about a hold, a failure or a warning.
 
     Attributes:
         text: The purpose, in the imperative and without any command.
         action: None for work by hand, which ``text`` describes.
         when: A condition that only the reader can judge. The bridge leaves out the steps that it
             knows to be useless.
-        then: Whether it follows the step before; otherwise it is an alternative.
+        then: Whether this step follows the previous step, or else is an alternative to it.
         needs: The trait that the source must have; None if the action says enough.
-        kinds: The source types whose configuration key it names; empty if it names none.
-        by: The people who can take it, unless its action can be taken in Vault.
-        page: The page that explains it, below ``docs/``.
-        optional: Whether nothing is amiss if nobody takes it.
+        kinds: The only source types that the step applies to; empty if ``needs`` or the action
+            decides.
+        by: The people who can take the step, unless its action can be taken in Vault.
+        page: The page that explains the step, below ``docs/``.
+        optional: Whether the step can safely be skipped.
     """
 
     text: str
@@ -132,7 +137,7 @@ Steps = tuple[Step, ...]
 
 @dataclass(frozen=True, slots=True)
 class OwnSteps:
-    """The steps that a rule found for one case, in place of the usual ones for its reason."""
+    """Next steps for one particular case, which replace the usual steps for its reason."""
 
     reason: Reason
     service: str
@@ -142,4 +147,4 @@ class OwnSteps:
 ALIAS = Setting("alias", "true")
 ROTATE_EVERY = Setting("lease.rotate_every")
 BASE64URL = Setting("decode", "base64url")
-"""The keys of a secret that steps advise; ``Condition.configured`` has those that are set."""
+"""Configuration keys that steps advise. ``Condition.configured`` lists those already set."""

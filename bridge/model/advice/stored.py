@@ -1,4 +1,7 @@
-"""The JSON form of steps, in which the leader passes them to commands that do not query Vault."""
+"""Serialises next steps as JSON, so that the leader can pass them to commands.
+
+Commands that do not query Vault need the leader's steps for errors in Vault.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ _ACTIONS = {action.__name__: action for action in get_args(StepAction)}
 
 
 def write_steps(steps: Steps) -> list[dict[str, Any]]:
-    """Return the JSON form."""
+    """Return the steps as JSON values, without the fields that have their default."""
     written = []
     for step in steps:
         raw = _without_defaults(step)
@@ -26,7 +29,10 @@ def write_steps(steps: Steps) -> list[dict[str, Any]]:
 
 
 def read_steps(written: Any) -> Steps:
-    """Parse the output of ``write_steps``; no steps if it is damaged, or of a later release."""
+    """Parse the output of ``write_steps``.
+
+    Return no steps if the data is damaged, or has something that only a later release knows.
+    """
     try:
         return tuple(map(_read_step, written))
     except PARSE_ERRORS:

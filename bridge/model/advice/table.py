@@ -72,7 +72,7 @@ USE_CURRENT_NAMES = (GIVE_ALIAS, NAME_ALIAS, _RENDER)
 
 
 def steps_to_fix_service_first(name: str) -> Steps:
-    """Return the steps for a service that has failed on a version, and may fail on any other."""
+    """Return the steps for a service that failed on a version, but may itself be the cause."""
     logs = Shell(("docker", "service", "logs", name), only_shows=True)
     return (
         Step(f"find out why {name} fails", logs),
@@ -84,7 +84,10 @@ def steps_to_fix_service_first(name: str) -> Steps:
 
 
 def rollback_to_withheld_step(docker_name: str) -> Step:
-    """Return the rollback to a withheld version, which only an operator may choose."""
+    """Return the step that advises a rollback to a withheld version.
+
+    Only an operator may choose such a version.
+    """
     when = "that value is still valid and safe"
     return Step(f"return to {docker_name}", Command("rollback", to=docker_name), when=when)
 
@@ -516,4 +519,4 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
     **_STEPS_FOR_SERVICE_OWNERS,
     **_STEPS_FOR_OPERATORS,
 }
-"""A test holds the keys against the reasons whose owner is not ``NOBODY``."""
+"""The usual steps by reason. A test checks that every reason with an owner has an entry."""

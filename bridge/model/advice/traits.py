@@ -1,4 +1,4 @@
-"""The properties of a source that decide which steps help with it."""
+"""The properties of a secret's source that decide which next steps apply to the secret."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from bridge.model.versions.source import source_type
 
 
 class SourceTrait(Enum):
-    """A property that a step may need. The value names the sources that have it."""
+    """A property that a secret's source must have for a step to apply.
+
+    Each value describes the sources that have the property.
+    """
 
     WRITTEN = "written secrets"
     PLAIN = "written secrets without a lease"
@@ -22,7 +25,7 @@ class SourceTrait(Enum):
 
 
 def traits_of(kind: str) -> set[SourceTrait]:
-    """Return the traits of a ``DesiredSecret.kind``; none if no source has that key."""
+    """Return the traits of a source type such as ``kv``; an empty set if the type is unknown."""
     if not kind:
         # a row without a secret, such as a tree's path
         return {SourceTrait.WRITTEN, SourceTrait.PLAIN}

@@ -127,7 +127,7 @@ class Content:
 
     @property
     def by_file(self) -> dict[str, Content]:
-        """The content rules for each file of a version; without ``files``, under the name ""."""
+        """The content rules by file name. A secret without ``files`` has one entry, named ""."""
         return dict(self.files) or {"": self}
 
     @property
@@ -159,8 +159,7 @@ class FileFields:
     Attributes:
         target: A file name below ``/run/secrets``, or an absolute path elsewhere. Always in short
             form: ``x`` for ``/run/secrets/x``. Unrelated to
-                ``decide.versions.target.SecretTarget``,
-            which selects a version.
+            ``decide.versions.target.SecretTarget``, which selects a version.
         uid, gid: The owner, as digits.
         mode: Permission bits, such as ``0o400``.
         file: The entry of the secret's ``files`` that these fields apply to; empty for all.
@@ -194,7 +193,7 @@ class AskedBy(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Mapping:
-    """A service that gets a secret, and the files through which it gets it.
+    """A service that gets a secret, and the files in its containers that hold the secret.
 
     Attributes:
         service: The Swarm service's full name.
@@ -230,7 +229,10 @@ _NON_CREDENTIAL_NAMES = frozenset(("user", "username", "host", "port", "ca"))
 
 
 def _may_be_a_credential(name: str) -> bool:
-    """Guess from the last word of a field or file name, such as ``user`` in ``db_user``."""
+    """Guess whether a field or file holds a credential, from the last word of its name.
+
+    For example, ``db_user`` ends in ``user``, and so does not count as a credential.
+    """
     last_word = name.lower().replace("-", "_").replace(".", "_").rpartition("_")[2]
     return last_word not in _NON_CREDENTIAL_NAMES
 
@@ -294,26 +296,35 @@ class DesiredSecret:
 
     @property
     def former_names(self) -> dict[str, str]:
-        """Maps each former name or hand-made alias to its file, which is "" without ``files``."""
+        """The secret's ``adopt_names`` and differently named aliases, each mapped to its file.
+
+        The file is "" for a name that belongs to the whole secret.
+        """
         by_file = {name: file for file, name in self.file_adopt_names}
         aliases = {name: file for file, name in self.aliases if name != self.names[file]}
         return dict.fromkeys(self.adopt_names, "") | by_file | aliases
 
     @property
     def keys_in_stacks(self) -> tuple[tuple[str, str, str], ...]:
-        """All stack keys as (file, stack, key); the file is empty without ``files``."""
+        """The keys under which stack files refer to this secret, as (file, stack, key).
+
+        The file is "" for a key that belongs to the whole secret.
+        """
         return (*(("", stack, key) for stack, key in self.stack_keys), *self.file_stack_keys)
 
     @property
     def hand_made_base_names(self) -> tuple[str, ...]:
-        """The names that its hand-made Docker secrets may have, with or without ``_vN``."""
+        """The names that hand-made Docker secrets of this secret may have, apart from ``_vN``."""
         return (*self.names.values(), *self.former_names)
 
     known_as = hand_made_base_names  # released name
 
     @property
     def first_file_base_name(self) -> str:
-        """The first of ``names``. That file's Docker secret carries the version's labels."""
+        """The Docker secret name of the secret's first file, without ``_vN``.
+
+        That file's Docker secret carries the version's labels.
+        """
         return next(iter(self.names.values()))
 
     stem = first_file_base_name  # released name
@@ -396,7 +407,7 @@ class ServiceKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ServiceRule:
-    """The configured treatment of some services. None leaves a matter to later rules.
+    """One entry of ``rollout.services``. For a field that is None, later entries decide.
 
     Attributes:
         services: A service's name, or a pattern such as ``shop_*``.
@@ -432,7 +443,8 @@ class Rollout:
             files.
         scales_finished_jobs: Whether a finished job is updated, and scaled to 0 so that it does not
             run again. Otherwise it is held.
-        services: The rules for single services. The first that settles a matter applies.
+        services: The rules for single services. For each field, the first matching rule that sets
+            the field applies.
         guesses_workers: Whether an exit with 0 may confirm a version without ``kind: worker``.
         is_bake_set: Whether the file names ``bake``. The digest omits it, as earlier releases did.
     """
@@ -454,13 +466,17 @@ class Rollout:
     is_bake_set: bool = field(default=False, repr=False)
 
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
-        """Return the seconds until both the bake and the proof of a health check are over."""
+        """Return the seconds for which tasks with a health check must stay up on a new version.
+
+        That is the bake, or ``unhealthy_after`` if the health check needs longer to fail. A bake
+        below the default is never extended.
+        """
         if self.bake < DEFAULT_BAKE:
-            return self.bake  # whoever shortens the bake asks for speed, and `check` warns
+            return self.bake  # the user chose speed by shortening the bake; `check` warns
         return max(self.bake, unhealthy_after)
 
     def health_proof_outlasts_bake(self, unhealthy_after: float) -> bool:
-        """Return whether the proof of a health check outlasts the bake."""
+        """Return whether tasks must stay up beyond the bake, until a health check could fail."""
         return self.bake_and_proof_seconds(unhealthy_after) > self.bake
 
     def kind_of(self, service: str) -> ServiceKind | None:
@@ -476,14 +492,17 @@ class Rollout:
         return self.scales_finished_jobs if own_setting is None else own_setting
 
     def scale_to_zero_override(self, service: str) -> bool | None:
-        """Return whether a service's own ``on_finished_job`` scales it; None if it has none."""
+        """Return whether ``rollout.services`` gives a service ``on_finished_job: scale_to_zero``.
+
+        Return None if no matching entry sets ``on_finished_job``.
+        """
         for rule in self.services:
             if rule.scales_to_zero is not None and fnmatchcase(service, rule.services):
                 return rule.scales_to_zero
         return None
 
     def max_services_in_flight(self, concerned: int) -> int:
-        """Return how many services may be in flight at once.
+        """Return how many services may have a rollout in progress at once.
 
         Args:
             concerned: The number of services that use a secret which is being rolled out.

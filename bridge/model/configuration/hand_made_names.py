@@ -1,7 +1,8 @@
-"""Says by its name whether a Docker secret is a hand-made one of an entry.
+"""Decides from its name whether a hand-made Docker secret belongs to a configured secret.
 
-``adopt``, the guard and the rule on hand-made secrets in use all ask here. For an entry ``db`` with
-``alias: pw`` and ``adopt_names: [old, "legacy-*"]``:
+``adopt``, the guard and the check for hand-made secrets in use all use this module. An entry is one
+secret in the configuration. For an entry ``db`` with ``alias: pw`` and
+``adopt_names: [old, "legacy-*"]``:
 
 | name               | the guard allows its adoption | a rollout replaces it in a listed service |
 | ------------------ | ----------------------------- | ----------------------------------------- |
@@ -9,7 +10,7 @@
 | legacy-7           | yes                           | no                                        |
 | pw_v7, old_v7      | no                            | yes                                       |
 
-Each of these may hold a former value of ``db``.
+A Docker secret with any of these names may hold a former value of ``db``.
 """
 
 from __future__ import annotations
@@ -26,10 +27,12 @@ _WILDCARDS = frozenset("*?[")
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class NameMatch:
-    """A Docker secret's name that belongs to an entry; the flags are the columns of the table.
+    """How the name of a hand-made Docker secret matches a configured secret.
 
     Attributes:
-        file: The entry's file that it stands for; empty for the whole entry.
+        file: The secret's file that the Docker secret stands for; empty for the whole secret.
+        is_adoptable: Whether the guard allows the Docker secret to be adopted.
+        is_replaceable: Whether a rollout replaces the Docker secret in a listed service.
     """
 
     file: str
@@ -38,7 +41,7 @@ class NameMatch:
 
 
 def match_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
-    """Return how a name belongs to an entry; None if it does not."""
+    """Return how a Docker secret's name matches a configured secret; None if it does not."""
     for file, name in secret.names.items():
         if is_hand_made(name, docker_name):
             return NameMatch(file=file, is_adoptable=True, is_replaceable=True)
@@ -50,25 +53,31 @@ def match_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
         file = (versioned or listed)[0]
         return NameMatch(file=file, is_adoptable=bool(listed), is_replaceable=bool(versioned))
     if is_hand_made(secret.name, docker_name):
-        # The entry has ``files``, and this one may hold several of them together.
+        # The entry has ``files``, and this Docker secret may hold several of them together.
         return NameMatch(file="", is_adoptable=False, is_replaceable=False)
     return None
 
 
 def name_patterns(secret: DesiredSecret) -> list[str]:
-    """Return an entry's ``adopt_names`` that have wildcards, which no index of names can find."""
+    """Return a secret's ``adopt_names`` that have wildcards, and so cannot be looked up by name."""
     if not (secret.adopt_names or secret.file_adopt_names):
         return []
     return [name for name in secret.former_names if not _WILDCARDS.isdisjoint(name)]
 
 
 def entries_by_exact_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
-    """Return the entry that has each name exactly, for ``belongs_to_other_entry``."""
+    """Map each name that a hand-made Docker secret may have to its configured secret's name.
+
+    The result is the ``owners`` argument of ``belongs_to_other_entry``.
+    """
     return {name: secret.name for secret in secrets for name in secret.hand_made_base_names}
 
 
 def belongs_to_other_entry(
     secret: DesiredSecret, docker_name: str, owners: Mapping[str, str]
 ) -> bool:
-    """Return whether a name is another entry's: with an entry ``db_v2``, it is not of ``db``."""
+    """Return whether a Docker secret's name belongs to a configured secret other than ``secret``.
+
+    For example, if ``db_v2`` is itself configured, that name is not a hand-made version of ``db``.
+    """
     return docker_name in owners and docker_name not in secret.hand_made_base_names

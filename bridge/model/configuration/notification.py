@@ -64,7 +64,7 @@ class Message:
     for_pagers: bool = True
 
     def body_within(self, limit: int) -> str:
-        """Return the body in at most ``limit`` bytes of UTF-8, truncating the remedy last."""
+        """Return the body cut to ``limit`` bytes of UTF-8. The remedy is shortened last."""
         details = self.body.removesuffix(self.remedy)
         room = limit - len(self.remedy.encode(errors="replace"))
         return _truncate(_truncate(details, room) + self.remedy, limit)

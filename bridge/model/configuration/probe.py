@@ -1,4 +1,4 @@
-"""Probes and prechecks, which verify more about a new version than that its tasks stay up."""
+"""Probes, which check a service on a new version, and prechecks, which try a database login."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class Precheck:
     Attributes:
         database: The database name; empty for the server's default.
         ca_file: PEM file of a private CA; empty for the system's.
-        every: Seconds between two further logins with a valid credential.
+        every: Seconds between the repeated logins that check a credential after its first login.
     """
 
     engine: Engine

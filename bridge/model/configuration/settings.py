@@ -41,7 +41,7 @@ def name_in_vault(instance: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Custody:
-    """Settings for custody tokens, each of which owns one lease; see ``leased``.
+    """Settings for custody tokens, each of which owns one lease.
 
     Attributes:
         token_role: Vault's token role that they are created with.
@@ -59,8 +59,8 @@ class TransitKey:
     Attributes:
         mount: Where the engine is mounted.
         key: Name of the key.
-        every: Records after which the chain is signed.
-        interval: Seconds after which it is signed at the latest.
+        every: The number of records after which the chain of evidence is signed.
+        interval: Seconds after which the chain is signed at the latest.
     """
 
     mount: str
@@ -86,7 +86,10 @@ class AuditSettings:
 
 @dataclass(frozen=True, slots=True)
 class StatusSettings:
-    """The KV v2 folder with the status documents, and whether sources get a summary too."""
+    """The KV v2 folder in which the bridge publishes its status.
+
+    With ``annotate``, each secret's own KV path gets a summary too.
+    """
 
     mount: str = "secret"
     prefix: str = "bridge-status"
@@ -95,7 +98,7 @@ class StatusSettings:
 
 @dataclass(frozen=True, slots=True)
 class RequestSettings:
-    """The KV v2 folder with one path for each instance, at which people write requests."""
+    """The KV v2 folder to which operators write requests. Each instance has one path in it."""
 
     mount: str = "secret"
     prefix: str = "bridge-requests"
@@ -280,7 +283,8 @@ class Settings:
         audit: None if no evidence is kept.
         notify: The receivers of notifications.
         poll_interval: Seconds between two requests for one path of Vault; None for ``auto``.
-        poll_at_rest: Under ``auto``, the fewest such seconds for a KV path or role at rest.
+        poll_at_rest: Under ``auto``, the shortest poll interval for a KV path or role that has
+            not just changed.
     """
 
     vault: VaultSettings

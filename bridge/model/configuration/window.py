@@ -81,13 +81,16 @@ class Window:
         raise AssertionError("a window needs at least one day of the week")
 
     def open_periods(self, now: float, seconds: int) -> Iterator[tuple[float, float]]:
-        """Yield when it opens and closes in the coming days, in seconds since the epoch."""
+        """Yield the window's opening and closing times, from yesterday until ``seconds`` ahead.
+
+        The times are seconds since the epoch, and the range is counted in whole days.
+        """
         zone = ZoneInfo(self.zone)
         for start, end in self._spans(_local_time(now, zone), timedelta(seconds=seconds).days):
             yield start.replace(tzinfo=zone).timestamp(), end.replace(tzinfo=zone).timestamp()
 
     def _spans(self, local: datetime, days_ahead: int) -> Iterator[tuple[datetime, datetime]]:
-        """Yield the local times at which it opens and closes, from the day before ``local``."""
+        """Yield the window's local opening and closing times, from the day before ``local`` on."""
         midnight = local.replace(hour=0, minute=0, second=0, microsecond=0)
         length = timedelta(minutes=(self.closes - self.opens) % _MIDNIGHT or _MIDNIGHT)
         for offset in range(-1, days_ahead + 1):
@@ -101,7 +104,11 @@ def _local_time(moment: float, zone: ZoneInfo) -> datetime:
 
 
 def _possible_timestamps(local: datetime, zone: ZoneInfo) -> tuple[float, float]:
-    """Return a local time as read before and after a change of the clock, if there is one."""
+    """Return the two timestamps that a local time may mean around a change of the clock.
+
+    The first uses the UTC offset before the change. Both are equal unless the clock skips or
+    repeats that local time.
+    """
     before = local.replace(tzinfo=zone, fold=0)
     return before.timestamp(), before.replace(fold=1).timestamp()
 
@@ -138,7 +145,7 @@ def next_window_opening(windows: Iterable[Window], now: float) -> float | None:
 
 
 def longest_closure(windows: Iterable[Window], now: float) -> float:
-    """Return the most seconds for which all windows stay closed; 0 if they never are.
+    """Return the longest time, in seconds, during which no window is open; 0 if there is none.
 
     It looks a year ahead, since the end of summer time lengthens one closure.
     """

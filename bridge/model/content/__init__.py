@@ -7,7 +7,7 @@
         |- raw       one field ------- fields.text_of -- decode (base64, base64url)
         |- json      all fields, on one line
         |- dotenv    all fields, a line each ------------ payload.dotenv
-        |- template  jinja2, in a sandbox --------------- template.fill
+        |- template  jinja2, in a sandbox --------------- template.render_template
         v
     payload.render -- trailing_newline -- 1 to 511,999 bytes -- Concealed
 

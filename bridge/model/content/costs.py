@@ -20,7 +20,7 @@ STEP_COST = 16
 MAX_SIZE = 2_000_000
 MAX_BITS = 4096
 _NATIVE_OPS_PER_CHARACTER = 64
-"""The number of comparisons or copies inside a native call that cost one character."""
+"""How many comparisons or copies inside a native call cost as much as one character."""
 
 Cost = Callable[..., int]
 

@@ -1,7 +1,8 @@
 """Finds the visible signs that a value was damaged on its way into Vault.
 
 Vault stores text, so its client turns the invalid bytes of a binary file into U+FFFD. An unset
-shell variable leaves a lone newline, or nothing. Each may also be meant, so an approval passes it.
+shell variable leaves a lone newline, or nothing. Such a value may also be intended, so an operator
+can approve it.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class Flaw:
     """One sign of damage in one file of a version.
 
     Attributes:
-        field: None if only the rendered file shows it.
+        field: The damaged field's name; None if only the rendered file shows the damage.
         is_raw: Whether the file is that field alone.
     """
 
@@ -42,7 +43,7 @@ class Flaw:
 
     @property
     def text(self) -> str:
-        """The cause, which names a field and quotes no value."""
+        """A description of the flaw, which names the field or file and quotes no value."""
         if self.field is None:
             subject = f"the file {self.file}" if self.file else "the content"
         else:
@@ -78,11 +79,14 @@ def _damage_sign_in(value: object) -> DamageSign | None:
 
 
 def describe_flaws(flaws: Iterable[Flaw]) -> str:
-    """Return the first few causes as one message."""
+    """Return the descriptions of the first few distinct flaws as one message."""
     texts = list(dict.fromkeys(flaw.text for flaw in flaws))
     return "; ".join(texts[:_MAX_FLAWS_LISTED])
 
 
 def warning_of(flaws: Iterable[Flaw]) -> str | None:
-    """Return the warning about a version that is not held. An empty field alone is common."""
+    """Return a warning about the flaws of a version that is used anyway; None if none is needed.
+
+    An empty field is common, and causes no warning.
+    """
     return describe_flaws(flaw for flaw in flaws if flaw.sign != DamageSign.EMPTY) or None

@@ -44,7 +44,10 @@ class _NameRun:
 
 
 def _name_runs(environment: jinja2.Environment, template: str) -> Iterator[_NameRun]:
-    """Yield each run in the expressions that may be meant as one name, including plain names."""
+    """Yield each text in a template's expressions that may be meant as one field name.
+
+    Examples are ``tls-key.pem`` and plain names such as ``password``.
+    """
     expressions = "".join(
         text if kind in _EXPRESSION_TOKENS else "\n" * text.count("\n") or " "
         for _, kind, text in environment.lex(template)
@@ -80,7 +83,10 @@ def misparsed_name_error(
 def inaccessible_field(
     environment: jinja2.Environment, template: str, fields: AbstractSet[str]
 ) -> str:
-    """Return a field that the template spells out but jinja2 does not look up; else ""."""
+    """Return a field that the template names in a way that jinja2 misreads; else "".
+
+    An example is ``tls.crt``, which jinja2 reads as an attribute of ``tls``.
+    """
     texts = (spelling.text for spelling in _name_runs(environment, template))
     return next(
         (t for t in texts if t in fields and (t == FIELDS_VARIABLE or not t.isidentifier())), ""

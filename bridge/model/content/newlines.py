@@ -1,6 +1,7 @@
-"""Values that differ only in a trailing newline, as those from ``echo`` and from ``printf``.
+"""Helps to compare values that differ only in a trailing newline, as from ``echo`` and ``printf``.
 
-Most programs strip it, so they are one credential. Some do not, so they are different files.
+Most programs strip the newline, so both values count as the same credential. Some programs do not,
+so the values still count as different files.
 """
 
 from __future__ import annotations
@@ -9,12 +10,16 @@ from bridge.model.content.payload import MAX_BYTES, Concealed
 
 
 def without_newline(data: Concealed) -> bytes:
-    """Return the bytes of a value, less any line ends at its end."""
+    """Return the bytes of a value without trailing newlines and carriage returns."""
     return data.reveal().rstrip(b"\r\n")
 
 
 def newline_variants(data: Concealed) -> list[Concealed]:
-    """Return the other usual forms of a value; the engine can only test a guess for equality."""
+    """Return the common variants of a value that differ only in their trailing newline.
+
+    The engine never returns a Docker secret's value. It only confirms an exact guess, so callers
+    try each variant.
+    """
     bare = without_newline(data)
     forms = dict.fromkeys((bare, bare + b"\n", bare + b"\r\n", data.reveal() + b"\n"))
     forms.pop(data.reveal(), None)

@@ -28,7 +28,7 @@ MAX_STEPS = 1_000_000
 _remaining_budget: ContextVar[int] = ContextVar("left")
 
 _CONSTANT_TIME = frozenset(("count", "d", "default", "defined", "first", "get", "last", "length"))
-"""Filters, tests and methods that do not read their subject, however large it is."""
+"""Filters, tests and methods whose cost does not depend on the size of their subject."""
 
 
 def _spend(cost: int) -> None:
@@ -39,7 +39,10 @@ def _spend(cost: int) -> None:
 
 
 def _paid(value: Any) -> Any:
-    """Pay for a value and return it. A generator pays for each item as it is consumed."""
+    """Charge a value's size to the budget, and return the value.
+
+    A generator is charged for each item as the item is consumed.
+    """
     if isinstance(value, GeneratorType):
         return _paid_lazily(value)
     _spend(size_of(value))
@@ -72,7 +75,11 @@ def _searched(value: Any) -> Any:
 def _charge_for_operation(
     name: str, cost: costs.Cost | None, args: Iterable[Any], kwargs: Mapping[str, Any]
 ) -> list[Any]:
-    """Pay for an operation whose first argument is its subject; return the arguments to use."""
+    """Charge an operation's cost to the budget, and return the arguments to call it with.
+
+    The first argument is the operation's subject. For ``join`` and ``sum``, iterators become lists,
+    so that their items can be counted.
+    """
     counts_items = name in {"join", "sum"}
     args = [
         list(argument) if counts_items and isinstance(argument, Iterator) else argument
@@ -102,7 +109,10 @@ def _metered(name: str, function: Callable[..., Any], cost: costs.Cost | None) -
 
 
 class Sandbox(ImmutableSandboxedEnvironment):
-    """A jinja2 environment whose templates ``compile_metered`` compiles and ``render`` runs."""
+    """A sandboxed jinja2 environment that charges each operation of a template to a budget.
+
+    Compile a template with ``compile_metered``, and run it with ``render``.
+    """
 
     intercepted_binops = frozenset(ImmutableSandboxedEnvironment.default_binop_table)
 
@@ -131,7 +141,10 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return _paid(super().call(context, function, *paid, **kwargs))
 
     def getitem(self, obj: Any, argument: Any) -> Any:
-        """Look up an item, also for a filter's ``attribute``, and charge for the key."""
+        """Look up an item, and charge the key's size to the budget.
+
+        jinja2 also calls this for the ``attribute`` argument of a filter.
+        """
         key = _paid(argument)
         if (
             isinstance(obj, dict)
@@ -145,14 +158,14 @@ class Sandbox(ImmutableSandboxedEnvironment):
     def parse(
         self, source: str, name: str | None = None, filename: str | None = None
     ) -> nodes.Template:
-        """Parse a template, in which a field may have the name of a map's method."""
+        """Parse a template so that ``fields.values`` means a field, and not the dict's method."""
         tree = super().parse(source, name, filename)
         prefer_fields(tree)
         tree.set_environment(self)
         return tree
 
     def compile_metered(self, text: str, functions: dict[str, Any]) -> jinja2.Template:
-        """Compile a template, with payments wherever the sandbox has no hook of its own."""
+        """Compile a template, adding budget charges where jinja2 has no hook, as in loops."""
         tree = self.parse(text)
         for node in list(tree.find_all(nodes.Node)):
             _insert_charges(node)

@@ -37,7 +37,7 @@ from bridge.model.versions.source import Identity, Source
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class EarlierContent:
-    """The earlier versions from which a new one may inherit its age.
+    """The earlier versions whose age a new version inherits if it has the same content.
 
     Attributes:
         dates: The content dates of the existing versions, by id.
@@ -70,8 +70,10 @@ class CreateSecret:
         kept: The Docker secrets that stand in for files of those versions, each with its file name.
         preceding: The newest earlier version; None for the first version and for a ``resync`` copy.
         unmirrored: The Vault versions between ``preceding`` and this one, newest first.
-        predecessors: The version is refused if it has a flaw that none of these has.
-        is_rotation_open: Whether ``wait --until unused`` cannot have confirmed ``preceding`` yet.
+        predecessors: Earlier versions to compare with. If there are any, the new version is refused
+            for a sign of damage that none of them has.
+        is_rotation_open: Whether the rotation to ``preceding`` is known to be unfinished, so that
+            ``wait --until unused`` cannot have succeeded for it.
         outgoing: The versions that services leave in this rotation, newest first.
     """
 
@@ -116,7 +118,8 @@ class MintGeneration:
         aliased: Whether the value is kept in memory for the secret's aliases.
         issuer: For certificates: a string that changes with the issuer and its chain; otherwise
             empty.
-        request: A string that changes with each request that it answers; empty without any.
+        request: A string that changes with each request for a new credential; empty if none was
+            requested.
     """
 
     secret: str
@@ -137,7 +140,7 @@ class MintGeneration:
 
     @property
     def is_urgent(self) -> bool:
-        """Whether the secret's credentials are all lost, failed or about to expire."""
+        """Whether all existing credentials of the secret are lost, failed or about to expire."""
         return self.untried
 
     @property
@@ -279,7 +282,7 @@ class Annotate:
 
     @property
     def log_event(self) -> Event:
-        """The log event for this change of the version; ``NOTED`` for bookkeeping."""
+        """The event that is logged for this write of labels; ``NOTED`` for bookkeeping."""
         if self.reason == Reason.CONVERGED and (GOOD in self.put or UNCONFIRMED in self.drop):
             return Event.GOOD
         return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
@@ -301,7 +304,7 @@ class Annotate:
 
     @property
     def rolled_back_at(self) -> str:
-        """When the recorded ``docker service rollback`` was observed; empty if there is none."""
+        """When a ``docker service rollback`` was seen, if this write records one; else empty."""
         quarantines = quarantines_in(self.put) if self.reason == Reason.SET_ASIDE else {}
         return next(
             (
@@ -326,7 +329,7 @@ class Annotate:
 
     @property
     def adopted_identity(self) -> Identity | None:
-        """The version as which this write adopts a hand-made secret, if any."""
+        """The version that a hand-made Docker secret becomes, if this write adopts it."""
         origin = origin_of(self.put)
         return origin.identity if origin else None
 
@@ -411,7 +414,8 @@ class SwitchAlias:
         creates: File and name of each alias to create, whether it is new or replaces a removed one.
         relabels: The aliases that already have these bytes.
         previous_of: Ids of the services whose previous spec names one of ``removes``.
-        urgent: Whether a deploy fails until then, or brings an invalid or quarantined version.
+        urgent: Whether, until the switch, a deploy would fail or get an invalid or quarantined
+            version.
     """
 
     secret: str
@@ -515,7 +519,7 @@ def issue_backoff_key(secret: str) -> str:
 
 
 def action_key(action: Action) -> str:
-    """Return an action's backoff key, which is stable across cycles for the same intent."""
+    """Return the key of an action's backoff. A retry in a later cycle has the same key."""
     match action:
         case CreateSecret():
             return f"create {action.docker_name}"

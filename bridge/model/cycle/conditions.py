@@ -25,7 +25,7 @@ class Hold:
         until: Earliest time at which the hold lifts, seconds since the epoch; None if unknown.
         waits: Whether the hold lifts by itself, as when a service waits for its turn. Otherwise an
             operator has to act.
-        cause: The reason that this hold only follows from, such as a pause behind an expiry.
+        cause: The underlying reason, such as the pause that lets a credential expire.
         version_id: Id of the version whose credential is not revoked, for ``RevocationFailed``.
         steps: The next steps, where the usual ones for the reason do not fit.
         next_read: When the bridge asks Vault again, if the hold is for an outage of Vault.
@@ -43,7 +43,10 @@ class Hold:
     next_read: float | None = None
 
     def as_finding(self, rank: Rank, state: State | None = None) -> StatusFinding:
-        """Return the hold as a finding; by default ``Rolling`` if it waits, and else ``Held``."""
+        """Return the hold as a finding for the status.
+
+        The default state is ``Rolling`` if the hold lifts by itself, and otherwise ``Held``.
+        """
         if state is None:
             state = State.ROLLING if self.waits else State.HELD
         return StatusFinding(
@@ -59,7 +62,7 @@ class Hold:
 
 @dataclass(frozen=True, slots=True)
 class ServiceFailure:
-    """A failure of a service, or of a version on it."""
+    """The reason and message for a service that fails, by itself or because of a version."""
 
     reason: Reason
     message: str
@@ -78,11 +81,11 @@ class ServiceCondition:
         asked_by: Origin of the mapping: the configuration, a label or a reference.
         phase: Phase of its rollout, across all its secrets; None if the bridge does not track it.
         is_named: Whether the message names the service already.
-        error: The cause of a failure alone, once the service is back on its former version.
+        error: Only the cause of a failure, once the service is back on its former version.
         steps: The next steps, where the usual ones for the reason do not fit.
         outranked: The other findings on the service, in the order of ``Rank``.
-        hidden_failure: How the service fails, if its state shows an update or a hold instead.
-        version_name: The name of ``version`` for people.
+        hidden_failure: The service's failure, if ``state`` shows an update or a hold instead.
+        version_name: The display name of ``version``.
     """
 
     name: str
@@ -103,26 +106,29 @@ class ServiceCondition:
 
     @property
     def shown_version(self) -> str:
-        """The version as a cell of a table."""
+        """The short name of the service's version, for a table cell."""
         return short_name(self.version_name, self.version)
 
     @property
     def failure(self) -> ServiceFailure | None:
-        """The service's failure, whichever finding leads. Outputs ask this, and not ``state``."""
+        """The service's failure, even if its status shows an update or a hold; else None.
+
+        Outputs must use this property, and not ``state``, to find failing services.
+        """
         if self.state == State.DEGRADED:
             return ServiceFailure(self.reason, self.message)
         return self.hidden_failure
 
     @property
     def message_with_name(self) -> str:
-        """The message for a place that does not name the service; empty if there is none."""
+        """The message, prefixed with the service's name unless it is empty or has the name."""
         if not self.message or self.is_named:
             return self.message
         return f"{self.name}: {self.message}"
 
     @property
     def is_rolling(self) -> bool:
-        """Whether work goes on by itself, even if crashes are shown instead."""
+        """Whether the service is ``Rolling``, or crashes while a change waits its turn."""
         if self.state == State.ROLLING:
             return True
         if self.reason != Reason.SERVICE_UNHEALTHY:
@@ -132,7 +138,7 @@ class ServiceCondition:
 
     @property
     def shown_state(self) -> str:
-        """The state for people: a service that has the right version may be unhealthy."""
+        """The state to display, which also says if the service is unhealthy or failing."""
         if (self.state, self.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
             return "Unhealthy"
         if self.hidden_failure:
@@ -178,14 +184,14 @@ class LeaseCondition:
 
     @property
     def ends(self) -> float | None:
-        """``lease_ends`` under the name that the page's details were released with."""
+        """The released name of ``lease_ends``, from the details of the status page."""
         return self.lease_ends
 
     @property
     def expires(self) -> float | None:
         """When the credential expires if nothing is renewed.
 
-        A lease ends with its token, and a certificate with its chain.
+        A lease expires no later than its custody token, and a certificate no later than its chain.
         """
         limit = self.hard_end if self.serial else self.custody_ends
         if self.lease_ends is None or limit is None:
@@ -212,7 +218,8 @@ class UnrevokedCredential:
 
     Attributes:
         user, serial: The database user, or the certificate's serial number; empty if unknown.
-        lease: The lease id, once the lease has expired; else empty, since the id would renew it.
+        lease: The lease id, once the lease has expired. Until then it is empty, since the id could
+            be used to renew the lease.
         namespace: Vault's namespace of the lease.
     """
 
@@ -230,7 +237,8 @@ class HandMadeUse:
     Attributes:
         secret: The name of the secret that it belongs to.
         services: The services whose spec has it.
-        has_alias_name: Whether it has the name of an alias, so that any deploy may bring it.
+        has_alias_name: Whether it has the name of an alias, so that any deploy may give it to a
+            service.
     """
 
     secret: str
@@ -241,7 +249,7 @@ class HandMadeUse:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Condition:
-    """The state of one secret: its leading finding, and the facts that reports need.
+    """The status of one secret: its state, reason and message, and the facts that reports need.
 
     Attributes:
         vault_version: Vault's current version, or the newest generation; None if Vault gave no
@@ -261,22 +269,22 @@ class Condition:
         kind: Source type, see ``DesiredSecret.kind``.
         unchecked: Why ``precheck`` does not watch the credential in use; None if it does, or if the
             secret has none.
-        cause: The innermost cause, if ``reason`` only follows from it or hides it.
+        cause: The root cause, if ``reason`` is only its consequence or hides it.
         has_lost_credential: Whether a service has a credential that no longer works, or is not yet
             up on its replacement.
         deadline: When the credential in use expires, if its replacement is held up.
         pause: The name under which the secret is paused; empty if all are, None if it is not.
         held_by: The reasons of the holds that keep an update from a failing service.
         futile_commands: The commands that would be refused now, or would change nothing.
-        configured: The keys that steps may advise, and that are set already.
-        own_steps: The steps of its holds, notices and services that have their own.
+        configured: The configuration keys that are already set, so that no step advises them.
+        own_steps: Next steps that replace the usual ones for a hold, a notice or a service.
         outranked: The other findings on the whole secret, in the order of ``Rank``.
-        running_name, version_names, unused_names: The names for people of ``running_version``,
+        running_name, version_names, unused_names: The display names of ``running_version``,
             ``versions`` and ``unused``. Versions that share a number have a name each.
-            ``version_names`` is empty if the numbers say it all.
+            ``version_names`` is empty if the numbers suffice as names.
         has_files: Whether each version has a Docker secret for each of several files.
-        hand_made: The hand-made Docker secrets that keep all former values in use, including
-            those of other secrets of its path.
+        hand_made: The hand-made Docker secrets that may hold a former value, so that no former
+            value counts as unused. Includes those of other secrets with the same Vault path.
     """
 
     name: str
@@ -313,13 +321,13 @@ class Condition:
     hand_made: tuple[HandMadeUse, ...] = ()
 
     def name_of(self, number: int) -> VersionName:
-        """Return the name of the newest version with a number."""
+        """Return the display name for a version number; the newest if several versions share it."""
         names = (name for name in reversed(self.version_names) if name.number == number)
         return next(names, VersionName(number))
 
     @property
     def root_reason(self) -> Reason:
-        """The reason from which the next step follows."""
+        """The root cause if there is one, and otherwise ``reason``. It determines the next step."""
         return self.cause or self.reason
 
     @property

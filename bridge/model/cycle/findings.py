@@ -13,11 +13,13 @@ from bridge.model.reasons import Reason, State
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class StatusFinding:
-    """One step's statement about a secret, or about one of its services.
+    """One candidate for the status of a secret, or of one of its services.
+
+    Each step of a cycle may report findings. The status shows the finding that ranks first.
 
     Attributes:
         service: The service's name; None for the whole secret.
-        cause: The reason that this one only follows from, if the step knows any.
+        cause: The underlying reason, if ``reason`` is known to be only its consequence.
         steps, is_named, error: See ``ServiceCondition``.
     """
 
@@ -47,7 +49,7 @@ def top_ranked(findings: Sequence[StatusFinding]) -> StatusFinding:
 def outranked_findings(
     findings: Sequence[StatusFinding], shown: StatusFinding
 ) -> list[StatusFinding]:
-    """Return the findings other than the one shown that have a message, in the table's order."""
+    """Return the findings that have a message but are not shown, in the order of ``Rank``."""
     if not findings:
         return []  # as for most secrets and services, in each cycle
     others = [finding for finding in findings if finding is not shown and finding.message]

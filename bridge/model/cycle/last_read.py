@@ -1,4 +1,4 @@
-"""The knowledge from which a bridge renews leases while the swarm is away."""
+"""The last read of the swarm, from which a bridge renews leases while the swarm is unreachable."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ class LastRead:
 
     Attributes:
         swarm: The read, with the generations that this bridge has stored since.
-        retired: Ids of the generations whose retirement was decided on this read, and which it
-            therefore does not show as retiring yet.
-        generations: The leader's lookups at that time, by the id of the Docker secret.
+        retired: Ids of the generations that the plan for this read retires. ``swarm`` does not
+            show them as retiring yet.
+        generations: The leader's lookups of leases in Vault at that time, by Docker secret id.
     """
 
     swarm: SwarmView

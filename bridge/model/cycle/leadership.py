@@ -27,7 +27,10 @@ VAULT_ERRORS_LABEL = f"{PREFIX}seen"
 """The label with the leader's Vault errors, for commands that do not query Vault."""
 
 _STEPS = "/steps"
-"""The entry of that label with the steps, by secret name. Earlier releases skip it as damaged."""
+"""The key in the ``seen`` label that holds the next steps, by secret name.
+
+Earlier releases skip this entry as damaged.
+"""
 
 _KEYS = ("id", "host", "process", "configuration", "at")
 
@@ -145,7 +148,10 @@ class LeaderLeaseHolder:
 
 
 def _read_unchecked(raw: object) -> dict[str, UncheckedCause]:
-    """Parse a holder's causes. One that only a later release knows is still unchecked."""
+    """Parse the leader's causes of unchecked credentials, by secret name.
+
+    A cause that only a later release knows is read as ``INCONCLUSIVE``.
+    """
     if not isinstance(raw, dict):
         return {}
     causes_by_value = {cause.value: cause for cause in UncheckedCause}

@@ -40,7 +40,8 @@ class TaskWatch:
             started, by ``Task.place``: its slot, or its node in a global service.
         vanished: The number of such tasks that Swarm replaced and forgot between two reads, by
             ``Task.place``. That happens if Swarm keeps no task history.
-        up_since: The start of each running task's life, by its id; no earlier than any failure.
+        up_since: The time from which each running task counts as up, by task id; no earlier than
+            any failure.
         failed: Ids of the tasks with all of ``wanted`` that have failed.
         crashed_at: The first crash between the bake and the proof; None without one.
     """
@@ -63,7 +64,10 @@ class TaskWatch:
 
     @property
     def keeps_vanishing(self) -> bool:
-        """Whether tasks vanish in a loop. One alone may have left a node that was drained."""
+        """Whether more than one task has vanished from the same slot or node, as in a crash loop.
+
+        A single vanished task may only have left a node that was drained.
+        """
         return any(count > 1 for count in self.vanished.values())
 
     def shifted(self, seconds: float) -> TaskWatch:
@@ -79,13 +83,16 @@ class TaskWatch:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AliasTrial:
-    """The observed seconds for which a service's tasks ran on a version of an aliased secret.
+    """How long a service's tasks have run on a version of a secret that has an alias.
+
+    The seconds add up across rollouts, since a deploy may interrupt a rollout.
 
     Attributes:
         earlier: The total from earlier rollouts that a deploy interrupted.
         current: The time in the current rollout.
         looked: The time of the latest read of the tasks.
-        starting: The time of all rollouts in which tasks were starting on it, and none ran.
+        starting: The seconds, across all rollouts, in which tasks were starting on the version and
+            none ran.
         interruptions: The number of rollouts that a deploy interrupted.
         is_in_spec: Whether the service had the version at the latest read.
     """
@@ -119,7 +126,7 @@ class Backoff:
         request: The ``request`` of a failed ``MintGeneration``. A new one cancels the backoff.
         since: For a ``MintGeneration``: the first failure with this ``reason`` and ``request``.
         leases_left: The number of these failures that may have left a credential valid.
-        is_slowed: Whether ``until`` is hours away for that reason.
+        is_slowed: Whether the retry is delayed by hours, because failures left credentials valid.
     """
 
     tries: int
@@ -144,7 +151,7 @@ class Backoff:
 
 @dataclass(frozen=True, slots=True)
 class PendingConfirmation:
-    """A pending confirmation: one read missed something that Vault had before.
+    """A note that one read missed something that Vault had before, until a second read confirms it.
 
     One read is no proof, because a lagging standby or a restore in progress briefly gives the same
     answer.
@@ -177,7 +184,7 @@ class Memory:
             secret id.
         lease_ends: Expiries that a program supplies, by Docker secret id; see ``lives``.
         dates: The times of dated events on this process's clock, by ``(object id, original date)``.
-            See ``since``.
+            See ``event_time``.
         met: The times at which objects were first observed, by ``(object id, date)``. For a service
             update, these are the service's id and the engine's start time of the update. For a
             Docker secret, or a task on a lost node, the date is 0.
@@ -213,8 +220,8 @@ class Memory:
     def event_times(
         self, events: Iterable[tuple[str, float]], now: float
     ) -> dict[tuple[str, float], float]:
-        """Return ``since`` for many events, keyed by owner and date."""
-        # Not by calling ``since``: this runs for every dated label in every cycle.
+        """Return ``event_time`` for many events, keyed by owner and date."""
+        # Not by calling ``event_time``: this runs for every dated label in every cycle.
         times = {}
         for event in events:
             _, date = event
@@ -287,7 +294,7 @@ class Outcome:
         reason: The cause of a failure; ``TRYING_AGAIN`` if nothing more specific is known.
         set_aside: The reason why ``precheck`` quarantined a new credential; empty if it did not.
         content_dates: The dates with which a version was created; None if all its content is new.
-        created: The Docker secret that commits the version that the action created, if any.
+        created: If the action created a version: the Docker secret that completes the version.
         lease_left: Whether a credential that could not be used may still be valid.
     """
 

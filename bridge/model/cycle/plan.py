@@ -1,4 +1,4 @@
-"""The plan of one cycle, predicates that recognise its renewals, and the cycle's report."""
+"""The plan of one cycle, predicates that classify its actions, and the cycle's report."""
 
 from __future__ import annotations
 
@@ -106,20 +106,24 @@ def only_mirrors(chain: Chain) -> bool:
 
 
 def needs_fresh_read(chain: Chain) -> bool:
-    """Return whether a chain would be wrong if the objects that it rests on had changed unseen.
+    """Return whether the swarm objects behind a chain must be read again before it is executed.
 
-    Mirroring a KV version is safe: it changes no service, and the engine refuses a taken name.
+    Only chains that just renew or just mirror are safe on an outdated read. Mirroring a KV version
+    changes no service, and the engine refuses a name that is taken.
     """
     return not (only_mirrors(chain) or only_renews(chain))
 
 
 def needs_full_read(plan: Plan) -> bool:
-    """Return whether a plan has a write that any object in the swarm could make wrong."""
+    """Return whether the whole swarm must be read before a plan is executed.
+
+    That is so if an action cannot be undone, or relies on nothing using a Docker secret.
+    """
     return any(_depends_on_whole_swarm(action) for chain in plan.chains for action in chain)
 
 
 def _depends_on_whole_swarm(action: Action) -> bool:
-    """Return whether an action relies on the absence of a user, or cannot be undone."""
+    """Return whether an action relies on nothing using a Docker secret, or cannot be undone."""
     match action:
         case CreateSecret() | RollService() | WakeUpdater() | NoteState():
             return False
@@ -133,7 +137,10 @@ def _depends_on_whole_swarm(action: Action) -> bool:
 
 
 def may_be_postponed(chain: Chain) -> bool:
-    """Return whether a chain needs a full read, and no service or operator is waiting for it."""
+    """Return whether a chain can wait for the next read of the whole swarm.
+
+    Each of its actions must need such a read, and no service or operator may be waiting for it.
+    """
     return all(_depends_on_whole_swarm(action) and not _is_urgent(action) for action in chain)
 
 
@@ -157,7 +164,11 @@ def without_postponed(plan: Plan) -> Plan:
 
 
 def paths_to_confirm(plan: Plan, world: World) -> set[Source]:
-    """Return the watched paths of the versions that a plan rolls out, and the roles that issue."""
+    """Return the watched Vault paths to read again before a plan is executed.
+
+    These are the KV paths of the versions that services get, and the roles from which the plan
+    issues credentials, except static roles.
+    """
     paths: set[Source] = set()
     for action in (action for chain in plan.chains for action in chain):
         if isinstance(action, MintGeneration) and action.source.is_issued_once:

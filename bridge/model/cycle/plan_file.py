@@ -79,7 +79,7 @@ class PlanFile:
 
     @classmethod
     def of(cls, instance: str, configuration: str, at: str, changes: Iterable[Change]) -> PlanFile:
-        """Return the plan with these changes."""
+        """Return a plan file that holds the given changes."""
         planned = tuple(map(PlannedChange.of, changes))
         return cls(instance=instance, configuration=configuration, at=at, changes=planned)
 

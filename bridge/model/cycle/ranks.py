@@ -11,11 +11,11 @@ from typing import Self
 
 
 class Rank(IntEnum):
-    """A kind of finding. The earlier one in this table is shown.
+    """The priority of a kind of finding. A status shows the finding whose rank is listed first.
 
     Attributes:
         finding: A description of the kind.
-        why: The reason for its place.
+        why: The reason for the rank's position in the list.
     """
 
     finding: str
@@ -211,4 +211,4 @@ class Rank(IntEnum):
 
 
 FIRST_SECRET_RANK = Rank.EXPIRES_IN_OUTAGE
-"""The rank with which the second part begins."""
+"""The first rank for findings on a whole secret. The ranks before it are for one service."""

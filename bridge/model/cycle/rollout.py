@@ -33,7 +33,7 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SecretChange:
-    """One secret of an open rollout.
+    """The change of one secret in a service's unfinished rollout.
 
     Attributes:
         version: The version being rolled out.
@@ -55,7 +55,7 @@ class SecretChange:
 
     @property
     def was_deferred(self) -> bool:
-        """Whether the service got the version at 0, so that scaling up has started its tasks."""
+        """Whether the service got the version at 0 replicas, and its tasks started only later."""
         return self.record.untried
 
     @property
@@ -65,11 +65,14 @@ class SecretChange:
 
     @property
     def is_repair(self) -> bool:
-        """Whether it is a rollback, undoes a drift, or met a service that was failing."""
+        """Whether this rollout rolls back, undoes a manual change, or met a failing service."""
         return self.record.back or self.record.repairs or self.record.unhealthy
 
     def moved_failing_service_since(self, failed_at: float) -> bool:
-        """Return whether it has moved a failing service forward, at that time or later."""
+        """Return whether this rollout began on a failing service, at ``failed_at`` or later.
+
+        A rollback does not count.
+        """
         is_later = parse_seconds(self.record.at) >= failed_at
         return is_later and self.was_unhealthy and not self.record.back
 
@@ -101,7 +104,7 @@ class RolloutStatus:
         in_flight: Whether it counts towards ``max_in_flight`` (I7).
         baked_at: When its current tasks will have baked; None unless they have converged.
         resting: The number of slots in which a worker is between two regular runs.
-        down_after: The secrets with whose update its present outage began.
+        down_after: The secrets whose update began the service's present outage.
     """
 
     phase: Phase
@@ -115,7 +118,7 @@ class RolloutStatus:
 
     @property
     def only_rolls_back(self) -> bool:
-        """Whether no open rollout takes the service forward."""
+        """Whether every unfinished change of the service is a rollback; True if there is none."""
         return all(change.record.back for change in self.changes)
 
     down_after: tuple[str, ...] = ()

@@ -60,7 +60,7 @@ class Snapshot:
 
 
 def write_view(view: VaultView) -> Json:
-    """Return a view as JSON values."""
+    """Return the observed state of Vault as JSON values."""
     paths = [
         [source_label(source), _write_value(document), view.queried_at(source)]
         for source, document in view.paths.items()

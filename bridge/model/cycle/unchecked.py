@@ -1,4 +1,4 @@
-"""The causes for which ``precheck`` does not watch a credential in use."""
+"""The causes that keep ``precheck`` from repeating its login with a credential in use."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class UncheckedCause(StrEnum):
-    """Why nobody would notice that the database refuses a credential which has a ``precheck``."""
+    """Why ``precheck`` cannot currently verify that the database accepts a credential in use."""
 
     NO_PASSWORD = "NoPassword"  # noqa: S105 - no password
     INCONCLUSIVE = "Inconclusive"
@@ -14,7 +14,7 @@ class UncheckedCause(StrEnum):
 
     @property
     def message(self) -> str:
-        """The cause as a clause for people."""
+        """The cause as a clause for a status message."""
         return f"its credential is unchecked: {_MESSAGES[self]}"
 
 

@@ -55,7 +55,10 @@ class Finding:
 
 
 class _WithRules(str):
-    """A message that carries the rules which it lists, also after a text is put before it."""
+    """A message that lists missing policy rules, and also holds them in ``rules``.
+
+    The rules are kept when a text is put in front with ``+``.
+    """
 
     __slots__ = ("rules",)
     rules: tuple[Rule, ...]

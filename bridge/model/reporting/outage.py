@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class KeptCredential:
-    """One generation during an outage. Times are seconds since the epoch, or None if unknown.
+    """One credential during a swarm outage. Times are seconds since the epoch, or None if unknown.
 
     Attributes:
         secret: Name in the configuration.
@@ -33,7 +33,7 @@ class KeptCredential:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Outage:
-    """The state of a bridge with leased credentials while it cannot use the swarm.
+    """An outage of the swarm, with the leased credentials that the bridge knows meanwhile.
 
     Attributes:
         since: When the swarm stopped answering, seconds since the epoch.
@@ -46,14 +46,14 @@ class Outage:
 
     @property
     def renews_leases(self) -> bool:
-        """Whether this bridge knows leases, which a restart would make it forget."""
+        """Whether this bridge renews leases during the outage. A restart would forget them."""
         return any(credential.renewed for credential in self.credentials)
 
     renews = renews_leases  # released name
 
     @property
     def deadlines(self) -> dict[str, float]:
-        """The earliest known deadline of each secret, by name."""
+        """When each secret's services are first locked out if the outage lasts, by secret name."""
         deadlines: dict[str, float] = {}
         for credential in self.credentials:
             if credential.deadline is not None:

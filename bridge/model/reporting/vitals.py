@@ -14,7 +14,8 @@ class Health:
     """The result of a health check.
 
     Attributes:
-        healthy: False only if a restart helps: the bridge is stuck, unfit or not running.
+        healthy: False only if a restart helps: the bridge is stuck, is a standby that could not
+            take over, or is not running.
         message: The reason, in one line and without any secret value.
     """
 
@@ -24,7 +25,7 @@ class Health:
 
 @dataclass(frozen=True, slots=True)
 class HealthProblem:
-    """The state of a bridge that a restart would help, such as ``stuck``, and its cause."""
+    """A problem that restarting the bridge may fix: a state such as ``stuck``, and its cause."""
 
     state: str
     cause: str

@@ -1,10 +1,13 @@
-"""Translates the engine's phrases within a message into the words of an operator.
+"""Rewrites the Docker engine's phrases in a message as plain sentences for operators.
 
-Marks, the log of actions and the evidence keep the engine's text. It is translated when a message
-is shown, so the marks of every release read alike. An unknown error stays: it is the only cause
-that the reader has.
+For example, "a task reported: task: non-zero exit (1)" becomes "a task exited with code 1".
 
-A mark also collects findings, joined by semicolons. They are shown as sentences, with advice last.
+Labels, the log of actions and the evidence keep the engine's text. The text is translated only when
+a message is shown, so the labels of every release read alike. An unknown error is left unchanged,
+since it is the reader's only hint at the cause.
+
+A label may hold several findings, joined by semicolons. They are shown as sentences, with any
+advice last.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ _TRANSLATIONS = tuple(
         (rf"{_REPORTED}{_UNHEALTHY}", "its health check failed"),
         (rf"{_REPORTED}{_EXIT}", r"a task exited with code \1"),
         (rf"{_REPORTED}no error, but it exited", "a task exited"),
-        (r"adoption restarts no task, so (\S+) keeps", r"\1 still uses"),  # a mark of 0.7.0
+        (r"adoption restarts no task, so (\S+) keeps", r"\1 still uses"),  # a label of 0.7.0
     )
 )
 
@@ -67,11 +70,14 @@ _INLINE_REMARKS = {
         " in `rollout.services`, and otherwise `kind: server`"
     ),
 }
-"""Remarks in the middle of a mark, and the sentences that end a message in their place."""
+"""Maps a remark inside a stored message to the sentence that is shown at the end instead."""
 
 
 def translate_engine_phrases(text: str) -> str:
-    """Return a message with known phrases translated. Parts of it may be translated already."""
+    """Return a message with the engine's known phrases replaced by plain words.
+
+    Parts of the message may have been translated already.
+    """
     text = _translated(text)
     ending = ""
     for remark, sentence in _INLINE_REMARKS.items():
@@ -91,7 +97,10 @@ def _translated(text: str) -> str:
 
 
 def cause_of_failure(why: str) -> str:
-    """Return the cause that a mark records, without Swarm's reaction if a task's error follows."""
+    """Return the cause of a failure in plain words, given the message that a label stores.
+
+    If a task's error follows, an opening such as "Swarm rolled the service back" is left out.
+    """
     return translate_engine_phrases(_LEADING_REACTION.sub("", _translated(why)))
 
 

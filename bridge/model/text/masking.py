@@ -98,7 +98,7 @@ _FREE_TEXT = re.compile(
     r"|(?:(?<=Error 1644 \(45000\): )|(?<=LDIF: )|(?<=error parsing query: )"
     r"|(?<=with args beginning with: ))(?!\.\.\.).*"
 )
-"""Quotations without marks: a procedure's own message, and LDAP, InfluxDB and Redis errors."""
+"""Text that is quoted without quotation marks, by a procedure, LDAP, InfluxDB or Redis."""
 
 _TOKEN_LIKE_TEXT = re.compile(r"[A-Za-z0-9-]{8,}")
 _ADDRESS_OR_CODE = re.compile(r"\W*(?:[a-z0-9.-]+:\d{2,5}|ORA-\d+)\W*")
@@ -106,7 +106,7 @@ _SHORTEST_PASSWORD = 12
 
 
 def mask_database_text(text: str) -> str:
-    """Mask the database's message within a line, if there is one: see ``mask_statement``."""
+    """Mask the parts of a database's error that may quote a password; see ``mask_statement``."""
     text = _FREE_TEXT.sub(MASK, _SYNTAX_ERROR_FRAGMENT.sub(rf"\1{MASK}", text))
     if start := _DATABASE_MESSAGE.search(text):
         text = text[: start.end()] + mask_statement(text[start.end() :])
@@ -114,7 +114,7 @@ def mask_database_text(text: str) -> str:
 
 
 def mask_statement(text: str) -> str:
-    """Mask everything that a line may repeat from a statement with a password.
+    """Mask everything in an error text that may come from an SQL statement with a password.
 
     A database parses a misplaced password as a name or a number, so every quotation is masked, and
     so is each word that looks generated. Error codes and addresses are kept.
@@ -149,7 +149,7 @@ def mask_values(text: str, values: Iterable[str]) -> str:
     shown = text[:_LONGEST_ANSWER]
     masked: set[int] = set()
     for value in filter(None, values):
-        # match whole words only, since it may occur inside others
+        # A short value may occur inside other words, so match whole words only.
         if len(value) < _MIN_REPEATED_LENGTH:
             for word in re.finditer(rf"(?<!\w){re.escape(value)}(?!\w)", text):
                 masked.update(range(*word.span()))

@@ -55,7 +55,7 @@ class AppRole(AuthMethod):
         return {"role_id": role_id, "secret_id": secret_id}
 
     def refusal_hint(self, *, forbidden: bool) -> str | None:
-        """Mention the lockout, which Vault reports only as a 403."""
+        """Return a hint that the role may be locked out, which Vault reports only as a 403."""
         if forbidden:
             return "a role that was refused five times is locked out for 15 minutes"
         return None
@@ -70,7 +70,7 @@ class AppRole(AuthMethod):
 
     @property
     def role_fields(self) -> dict[str, str]:
-        """The lifetime of new secret ids."""
+        """The role's field ``secret_id_ttl``, which sets the lifetime of new secret ids."""
         seconds = math.ceil(self.secret_id_ttl)  # rounded up, since 0 means no expiry
         hours, rest = divmod(seconds, 3600)
         return {"secret_id_ttl": f"{hours}h" if hours and not rest else f"{seconds}s"}

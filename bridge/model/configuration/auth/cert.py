@@ -39,7 +39,7 @@ class CertLogin(AuthMethod):
         return {"name": self.role}
 
     def refusal_hint(self, *, forbidden: bool) -> str:
-        """Mention that the certificate must reach Vault itself."""
+        """Return a hint that a proxy which terminates TLS keeps the certificate from Vault."""
         del forbidden
         return "the certificate does not pass a proxy or agent that terminates TLS"
 

@@ -1,4 +1,7 @@
-"""The interface of a login method. It only describes: ``servers.vault`` reads files and logs in."""
+"""The interface of a Vault login method.
+
+A method only describes the login. ``servers.vault`` reads the files and logs in.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from typing import ClassVar
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class SecretIdFile:
-    """The file with a secret id: a credential that Vault issues itself, and can look up.
+    """The file that holds an AppRole secret id, a credential that Vault issues and can look up.
 
     Attributes:
         wrapped: Whether the file holds a wrapping token instead.
@@ -55,7 +58,10 @@ class AuthMethod(ABC):
 
     @property
     def secret_id(self) -> SecretIdFile | None:
-        """The method's secret id. Only with one can the bridge set up the login by itself."""
+        """The file with the method's secret id; None if the method uses no secret id.
+
+        Only for a method with a secret id can the bridge set up the login by itself.
+        """
         return None
 
     @property
@@ -75,7 +81,7 @@ class AuthMethod(ABC):
         """Return the body of the login request, given the text of each of ``files``."""
 
     def refusal_hint(self, *, forbidden: bool) -> str | None:
-        """Return a cause of a refused login that is particular to this method.
+        """Return a possible cause of a refused login that is specific to this method, if any.
 
         Args:
             forbidden: Whether Vault answered 403, and not 400.

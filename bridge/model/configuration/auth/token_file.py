@@ -31,7 +31,7 @@ class TokenFile(AuthMethod):
         return self.token_file
 
     def login_body(self, texts: Sequence[str]) -> dict[str, str]:
-        """Fail: callers check ``logs_in`` first."""
+        """Raise ``AssertionError``, since a token needs no login. Callers check ``logs_in``."""
         del texts
         raise AssertionError("a token needs no login")
 
