@@ -23,7 +23,7 @@ class ReasonFamily(Enum):
 
     VAULT_AWAY = auto()  # Vault cannot be used: the error is transient, or affects every path
     DB_AWAY = auto()  # Vault answers, but its database does not
-    MISSING = auto()  # a path, mount, role or version is not in Vault; a second read confirms it
+    MISSING = auto()  # Vault lacks, say, a path, mount or version; a second read confirms it
     WITHDRAWN = auto()  # the current version is deleted or destroyed
     CONTENT = auto()  # a version in Vault cannot become a Docker secret
     FAILED = auto()  # a version is quarantined, so another value is needed

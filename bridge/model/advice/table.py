@@ -519,4 +519,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
     **_STEPS_FOR_SERVICE_OWNERS,
     **_STEPS_FOR_OPERATORS,
 }
-"""The usual steps by reason. A test checks that every reason with an owner has an entry."""
+"""The usual steps by reason.
+
+A test checks that the keys are exactly the reasons whose owner is not ``NOBODY``.
+"""

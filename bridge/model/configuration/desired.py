@@ -256,7 +256,8 @@ class DesiredSecret:
             Empty if there is none.
         file_stack_keys, file_adopt_names: ``stack_keys`` and ``adopt_names`` for single files, each
             entry prefixed with the file.
-        rotates: For each file that configures it, whether its age counts towards ``max_age``.
+        rotates: Pairs of a file and whether that file's age counts towards ``max_age``. For a file
+            that is not listed, this is guessed from the name of its field or of the file.
     """
 
     name: str
@@ -407,7 +408,7 @@ class ServiceKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ServiceRule:
-    """One entry of ``rollout.services``. For a field that is None, later entries decide.
+    """One entry of ``rollout.services``. A field that is None is left to later entries.
 
     Attributes:
         services: A service's name, or a pattern such as ``shop_*``.
@@ -446,7 +447,8 @@ class Rollout:
         services: The rules for single services. For each field, the first matching rule that sets
             the field applies.
         guesses_workers: Whether an exit with 0 may confirm a version without ``kind: worker``.
-        is_bake_set: Whether the file names ``bake``. The digest omits it, as earlier releases did.
+        is_bake_set: Whether the configuration file sets ``bake``. The digest omits this flag, so
+            that plan files of earlier releases still match.
     """
 
     max_in_flight: int = 1

@@ -44,8 +44,9 @@ class Custody:
     """Settings for custody tokens, each of which owns one lease.
 
     Attributes:
-        token_role: Vault's token role that they are created with.
-        provisional_ttl: TTL in seconds until a Docker secret names the accessor.
+        token_role: Vault's token role with which custody tokens are created.
+        provisional_ttl: The TTL of a new custody token, in seconds. The token is extended only
+            once a Docker secret records its accessor.
     """
 
     token_role: str
@@ -283,8 +284,9 @@ class Settings:
         audit: None if no evidence is kept.
         notify: The receivers of notifications.
         poll_interval: Seconds between two requests for one path of Vault; None for ``auto``.
-        poll_at_rest: Under ``auto``, the shortest poll interval for a KV path or role that has
-            not just changed.
+        poll_at_rest: Under ``auto``, the shortest poll interval for a KV path that has not just
+            changed. It also applies to the definitions of roles and mounts, but not to static
+            roles.
     """
 
     vault: VaultSettings

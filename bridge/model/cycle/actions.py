@@ -446,7 +446,7 @@ class RemoveSecret:
     """Remove a Docker secret that nothing needs, after a final read of the swarm (I1).
 
     Attributes:
-        prunes: The secret's source when an old version is pruned; rollback targets are then kept.
+        prunes: The secret's source, if an old version is pruned. Pruning spares rollback targets.
             None for ``forget`` and for the removal of a single file.
         stray: Whether it is a file that lacks the labels of a version.
         one_file: Whether the other files of its version are kept.

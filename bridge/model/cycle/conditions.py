@@ -111,9 +111,10 @@ class ServiceCondition:
 
     @property
     def failure(self) -> ServiceFailure | None:
-        """The service's failure, even if its status shows an update or a hold; else None.
+        """The service's failure; None if the service does not fail.
 
-        Outputs must use this property, and not ``state``, to find failing services.
+        Outputs must use this property to find failing services, since ``state`` may show an update
+        or a hold instead.
         """
         if self.state == State.DEGRADED:
             return ServiceFailure(self.reason, self.message)

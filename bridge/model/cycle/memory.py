@@ -43,7 +43,8 @@ class TaskWatch:
         up_since: The time from which each running task counts as up, by task id; no earlier than
             any failure.
         failed: Ids of the tasks with all of ``wanted`` that have failed.
-        crashed_at: The first crash between the bake and the proof; None without one.
+        crashed_at: The time of the first crash after the bake was over but before the version was
+            proved; None without such a crash.
     """
 
     wanted: frozenset[str]
@@ -122,8 +123,9 @@ class Backoff:
         unknown: Whether the action may have taken effect, or still may (I13).
         secrets: Names of the action's secrets.
         service: The name of the service that the action updates; empty if none.
-        issuer: The ``issuer`` of a failed ``MintGeneration``. Another one cancels the backoff.
-        request: The ``request`` of a failed ``MintGeneration``. A new one cancels the backoff.
+        issuer: The ``issuer`` of a failed ``MintGeneration``. A new issuer cancels the backoff.
+        request: The ``request`` of a failed ``MintGeneration``. A new request cancels the backoff,
+            unless the failed action may have taken effect.
         since: For a ``MintGeneration``: the first failure with this ``reason`` and ``request``.
         leases_left: The number of these failures that may have left a credential valid.
         is_slowed: Whether the retry is delayed by hours, because failures left credentials valid.
@@ -190,7 +192,7 @@ class Memory:
             Docker secret, or a task on a lost node, the date is 0.
         trials: Trial times of versions that are not yet good, by service id and version id.
         values: Names of the generations whose value this process keeps for an alias.
-        lives: The last known life of each lease and static password, by Docker secret id.
+        lives: The last known lifetime of each lease and static password, by Docker secret id.
     """
 
     seen: Mapping[str, tuple[Identity, float]] = field(default_factory=dict)

@@ -65,7 +65,11 @@ class SecretChange:
 
     @property
     def is_repair(self) -> bool:
-        """Whether this rollout rolls back, undoes a manual change, or met a failing service."""
+        """Whether this rollout is a repair, and not an ordinary update of a working service.
+
+        A repair is a rollback, restores a version that somebody took from the service, or began
+        while the service was failing.
+        """
         return self.record.back or self.record.repairs or self.record.unhealthy
 
     def moved_failing_service_since(self, failed_at: float) -> bool:

@@ -33,7 +33,7 @@ class KeptCredential:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Outage:
-    """An outage of the swarm, with the leased credentials that the bridge knows meanwhile.
+    """An outage of the swarm, and the state of the leased credentials during the outage.
 
     Attributes:
         since: When the swarm stopped answering, seconds since the epoch.

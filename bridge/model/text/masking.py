@@ -114,7 +114,7 @@ def mask_database_text(text: str) -> str:
 
 
 def mask_statement(text: str) -> str:
-    """Mask everything in an error text that may come from an SQL statement with a password.
+    """Mask everything in an error text that may come from a statement with a password.
 
     A database parses a misplaced password as a name or a number, so every quotation is masked, and
     so is each word that looks generated. Error codes and addresses are kept.
