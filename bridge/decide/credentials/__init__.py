@@ -1,11 +1,16 @@
 """Rules for leased credentials: when to issue, renew and revoke them.
 
+Each credential that the bridge gets from Vault is a *generation*, and ``generations.py`` lists the
+steps. A credential is *lost* if it became invalid although the bridge did not revoke it. A service
+whose spec has an invalid credential is *locked out*.
+
 A service that has lost two credentials starts only if one update replaces both (I17). These rules
 ensure that:
 
 - When a lease is lost, the bridge looks up the other leases of its services. Their update waits
   until each missing lease is confirmed by a second lookup.
-- It does the same when a task fails in a rollout, before it gives the verdict.
+- When a task fails in a rollout, the bridge looks up the service's leases before it blames a
+  version.
 - All lost credentials are issued in the same cycle.
 - A replacement joins any update of its service, even a rollback.
 - While one of a service's credentials is dead, its failures count against no other secret. That

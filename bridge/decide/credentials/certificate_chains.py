@@ -1,4 +1,4 @@
-"""Detects that a certificate's files hold another chain than its issuer has now."""
+"""Detects that a certificate's files hold a CA chain that has since changed in Vault."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def has_outdated_ca_chain(version: SecretVersion, content: Content, context: Con
     if leased.chain:
         has_changed = leased.chain != issuer.chain
     else:
-        # Earlier releases recorded no chain, but it cannot hold a certificate that is younger.
+        # Earlier releases recorded no chain. A CA that was signed later cannot be in the file.
         has_changed = issuer.chain_signed > parse_seconds(version.identity.created)
     if not has_changed:
         return False

@@ -1,11 +1,15 @@
-"""Detect tasks that crash on a proven lease, whose user may be lost without Vault's knowledge.
+"""Detect tasks that crash on a good lease, whose database user may no longer work.
 
-Crashes are a suspicion and no proof. The credential stays valid and remains a rollback target, and
-its successor passes windows, approvals and waves like any other.
+Say that somebody drops the user of `db_v3` in the database. Vault still calls the lease valid, but
+the tasks of `api` crash. The bridge then issues `db_v4`.
 
-Further tries depend on that successor:
+Crashes are only a suspicion. So `db_v3` stays valid and remains a rollback target, and `db_v4` must
+wait for windows, approvals and waves like any other generation.
 
-- If it fails while the crashes go on, the next comes after 20 minutes, and twice as long each time.
+Further tries depend on `db_v4`:
+
+- If it fails while the crashes go on, the next try comes after 20 minutes. That pause doubles each
+  time.
 - If it fails but the crashes stop, the rest of the usual three tries follow.
 - If it becomes good and the crashes return, the bridge issues up to three generations in a row. The
   count starts again once a task has run for ten minutes before it crashes.
@@ -24,7 +28,7 @@ from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 
 MAX_REISSUES_FOR_CRASHES = 3
-"""Generations in a row that are issued for crashes, if each becomes good and the crashes return."""
+"""The most generations in a row that are issued because tasks crash on a good one."""
 
 
 def services_failing_on_good_lease(version: SecretVersion, context: Context) -> list[Service]:
@@ -48,10 +52,11 @@ def services_failing_on_good_lease(version: SecretVersion, context: Context) -> 
 
 
 def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
-    """Return whether a task is the single exit with 0 of a service that is presumed a server.
+    """Return whether a task's exit with 0 may be a worker's, although a server is presumed.
 
-    A worker without a ``kind`` would otherwise get a credential after each run, and so never show
-    the second exit on one version that makes its kind unknown.
+    Such an exit must not cause a new credential. A worker without a ``kind`` would otherwise get
+    one after each run. It would never exit twice on one version, which is how the bridge learns
+    that it may be no server.
     """
     service = swarm.service_by_id[task.service_id]
     if not (service.presumed_kind and task.exited_with_0):
@@ -60,7 +65,10 @@ def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
 
 
 def _awaits_replacement(service: Service, context: Context) -> bool:
-    """Return whether a service has a lost credential whose replacement has yet to fail."""
+    """Return whether a service has a lost credential, and no replacement has been quarantined.
+
+    A lease that only one lookup has missed counts as lost here.
+    """
     swarm = context.swarm
     for secret_id in service.secret_ids:
         version = swarm.version_by_id.get(secret_id)
@@ -78,7 +86,10 @@ def _awaits_replacement(service: Service, context: Context) -> bool:
 
 
 def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> str | None:
-    """Return why crashes call for a successor; None without any, or if successors are futile."""
+    """Return a message if crashes on a good lease call for a new credential; else None.
+
+    The result is also None after ``MAX_REISSUES_FOR_CRASHES`` new credentials have not helped.
+    """
     services = services_failing_on_good_lease(version, context)
     if not services or consecutive_crash_reissues(version, context) > MAX_REISSUES_FOR_CRASHES:
         return None
@@ -86,7 +97,11 @@ def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> st
 
 
 def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
-    """Return ``Leased.crashes`` for a version's successor; 0 if no service crashes on it."""
+    """Return how many generations in a row crashes will have caused, counting the next one.
+
+    The result is 0 if no service crashes on the version. The next generation stores it as
+    ``Leased.crashes``.
+    """
     services = services_failing_on_good_lease(version, context)
     if not services:
         return 0
@@ -97,9 +112,10 @@ def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
 
 
 def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bool:
-    """Return whether a failed generation was issued for crashes, and those have not stopped.
+    """Return whether a failed generation was issued because of crashes, and tasks still crash.
 
-    The service then fails with either credential, so a further one may only restart others.
+    The service then fails with either credential, so a further credential may only restart healthy
+    services.
     """
     if not (failed.leased and failed.leased.crashes):
         return False

@@ -2,12 +2,12 @@
 
 Say that `api` logs in with `db_v3`, whose lease reaches its maximum TTL at noon. That is one
 ``CredentialDeadline``. Usually the bridge issues `db_v4` in time, and nobody needs to hear of it.
-But if an operator has paused `db`, the deadline has an ``ReplacementObstacle``: `api` will be
+But if an operator has paused `db`, the deadline has a ``ReplacementObstacle``: `api` will be
 locked out at noon unless somebody acts. The warnings and alarms about expiry are made from this
 list.
 
 The list starts from what specs, tasks and aliases hold, so it depends neither on the configuration
-nor on an answer from Vault. A replacement counts as coming only if that is known.
+nor on an answer from Vault. In case of doubt, no replacement is assumed to be coming.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ from bridge.model.versions.source import InvalidatedBy
 
 @dataclass(frozen=True, slots=True)
 class ReplacementObstacle:
-    """Why no replacement is known to be coming.
+    """The reason why a credential in use may not be replaced before it expires.
 
     Attributes:
-        reason: The reason from which the next steps follow; None for those of ``LeaseEnding``.
-        steps: The next steps, where the usual ones do not fit.
+        reason: The reason whose advice is shown to operators; None for that of ``LeaseEnding``.
+        steps: The advice for operators; empty if the reason's usual advice fits.
     """
 
     text: str
@@ -58,12 +58,12 @@ OBSTACLE_NO_SUCCESSOR = ReplacementObstacle("no replacement is on its way")
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CredentialDeadline:
-    """One credential in one service, or in an alias.
+    """The expiry of a credential that one service or alias holds, and whether it will be replaced.
 
     Attributes:
         service: The service's name; empty if only an alias has the credential.
         obstacle: None if the replacement is known to be coming.
-        is_being_replaced: Whether the update that replaces it has begun.
+        is_being_replaced: Whether the service update that replaces the credential has begun.
     """
 
     generation: Generation
@@ -74,14 +74,16 @@ class CredentialDeadline:
 
     @property
     def secret(self) -> str:
-        """The name of its secret."""
+        """The name of the secret that the credential belongs to."""
         return self.generation.mirror.secret
 
 
 def credential_deadlines(
     generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
 ) -> list[CredentialDeadline]:
-    """Return a deadline for each holder of each leased credential and certificate.
+    """Return a deadline for each credential or certificate in each service that holds it.
+
+    A credential that only an alias holds gets one deadline, without a service.
 
     Args:
         decided: The cycle's other decisions.
@@ -127,7 +129,7 @@ def _services_holding(version: SecretVersion, context: Context) -> Iterator[Serv
 
 
 class _ReplacementOutlook:
-    """What a cycle's decisions mean for the replacement of each credential."""
+    """Answers from a cycle's actions and holds whether each credential will be replaced."""
 
     def __init__(
         self, generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
@@ -162,7 +164,7 @@ class _ReplacementOutlook:
         return hold.reason.expiry == EffectOfExpiry.STAYS
 
     def is_being_replaced(self, version: SecretVersion, service: Service | None) -> bool:
-        """Return whether an update takes a version from a service, and nothing holds it up."""
+        """Return whether an update is moving a service off a version, and is not held."""
         if service is None:
             return False
         name = self._successor_secret_name(version, service)
@@ -179,18 +181,18 @@ class _ReplacementOutlook:
     def obstacle(
         self, generation: Generation, lifetime: Lifetime, service: Service | None
     ) -> ReplacementObstacle | None:
-        """Return the first thing that a replacement needs and lacks; None if it lacks nothing."""
+        """Return why a service or alias may get no successor to a generation; None if it will."""
         version = generation.mirror
         name = self._successor_secret_name(version, service)
         holder = service.name if service else ""
-        # A spec that has moved on needs only its update to finish.
+        # Only old tasks have the credential, so the service's update only has to finish.
         if service and version.id not in service.secret_ids:
             return self._held.get(
                 (name, holder), ReplacementObstacle("its update has not replaced all tasks")
             )
         if name not in self._secrets:
             return OBSTACLE_ENTRY_REMOVED
-        # What keeps a successor from being issued lies behind any hold of the service.
+        # Obstacles to issuing a successor come first: they are the cause of the service's hold.
         obstacle = (
             _obstacle_in_vault(generation, lifetime, self._context)
             or self._held.get((name, ""))
@@ -206,13 +208,19 @@ class _ReplacementOutlook:
         )
 
     def _successor_secret_name(self, version: SecretVersion, service: Service | None) -> str:
-        """Return the secret that gives a service the next version; an entry may be renamed."""
+        """Return the name of the secret whose next version replaces this version in a service.
+
+        That is the version's own secret, unless the secret was renamed in the configuration.
+        """
         if service is None:
             return version.secret
         return self._new_names.get((service.id, version.id), version.secret)
 
     def _foreseeable_obstacle(self, name: str) -> ReplacementObstacle | None:
-        """Return what will hold a replacement once it is due, or is tried again."""
+        """Return the obstacle that the secret's next replacement will meet; None without one.
+
+        The obstacles are a pause, lost state, unwritable evidence, and an earlier refusal.
+        """
         swarm = self._context.swarm
         if pause := pause_of(swarm.pauses, name):
             return ReplacementObstacle(pause.text, Reason.PAUSED)
@@ -243,7 +251,11 @@ def _is_quarantined_without_retry(version: SecretVersion, service_id: str) -> bo
 
 
 def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
-    """Return the secret that takes over a removed entry's file, by service id and version id."""
+    """Return the new names of renamed leased secrets, by service id and former version id.
+
+    A secret counts as renamed if it has left the configuration, and a configured secret takes over
+    its file in a service.
+    """
     swarm = context.swarm
     removed = {
         v.id for versions in context.unconfigured_versions.values() for v in versions if v.leased
@@ -276,7 +288,11 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
 def _obstacle_in_vault(
     generation: Generation, lifetime: Lifetime, context: Context
 ) -> ReplacementObstacle | None:
-    """Return why Vault keeps neither this credential valid, nor a successor for any longer."""
+    """Return the problem in Vault that lets a credential expire; None without one.
+
+    The credential cannot be looked up or renewed, Vault rotates both roles of its static pair at
+    once, or no successor would last longer.
+    """
     failure = lifetime.lookup_failure
     if failure and failure.reason not in (Reason.LOOKING_AGAIN, Reason.UNMAPPED):
         return ReplacementObstacle(f"{failure.reason}: {failure.message}", failure.reason)

@@ -4,10 +4,10 @@ For ``lease.rotate_on``, the bridge compares two of Vault's timestamps: that of 
 of the newest generation. It needs no record of the requests that it has seen, and reading a request
 twice makes only one generation.
 
-A request is answered only by a credential that was made after it, whoever asked. A static password
-may be older than its Docker secret, as when Vault has rotated the role by itself. Services get that
-password first, since they are locked out. The request stays open, and the next generation answers
-it.
+Only a credential that was made after a request answers that request. Say that Vault rotates a
+static role by itself at 10:00, somebody requests a rotation at 10:01, and the bridge mirrors the
+password at 10:02. Services get that password first, since they are locked out. But it is older than
+the request, so the request stays open until the next generation.
 """
 
 from __future__ import annotations
@@ -43,11 +43,12 @@ class RotationSchedule:
     """The schedule of a secret's next generation.
 
     Attributes:
-        at: Seconds since the epoch; None if no rule makes one due.
+        at: When the next generation is due, in seconds since the epoch; None if it never is.
         open: Whether the previous rotation is unfinished, so that the next one must wait.
-        forced_at: The time from which it is issued regardless, since the one in use expires soon.
+        forced_at: The time from which it is issued despite windows and an unfinished rotation,
+            since the credential in use expires soon.
         why: The cause, as text for operators.
-        by_expiry: Whether that cause is the maximum expiry of the one in use.
+        by_expiry: Whether that cause is the maximum expiry of the credential in use.
     """
 
     at: float | None
@@ -63,9 +64,9 @@ class RotationSchedule:
     has_come = is_due  # released name
 
     def window_hold_until(self, windows: Sequence[Window], now: float) -> float | None:
-        """Return when a closed window stops holding it; None if no window is closed.
+        """Return until when ``rollout.windows`` delays the next generation; None if it does not.
 
-        This is before the window opens if the credential in use expires earlier.
+        That is the next opening of a window, or ``forced_at`` if that comes first.
         """
         opening = next_window_opening(windows, now)
         if opening is None or self.forced_at is None:
@@ -80,12 +81,13 @@ def rotation_schedule_of(
 ) -> RotationSchedule:
     """Return when the next generation is due without an operator's command.
 
-    1. ``rotate_before`` ahead of the maximum expiry of the one in use, if a successor lasts longer.
-    2. At the age of ``rotate_every``.
-    3. At once if a newer version of ``rotate_on`` requests it, its source reports it outdated, a
-       file holds a former chain, or tasks crash on it.
-    4. After an operator's rollback, by none of these: only the expiry of the one in use forces it.
-    5. At once, in any case, if its alias cannot get the value of the one in use.
+    1. ``rotate_before`` ahead of the maximum expiry of the credential in use, if a successor would
+       last longer.
+    2. When the credential in use reaches the age of ``rotate_every``.
+    3. At once after a write to ``rotate_on``, or if the credential in use is outdated, has a former
+       CA chain, or seems to make tasks crash.
+    4. After an operator's rollback, rules 1 to 3 do not apply. Only ``forced_at`` remains.
+    5. At once, in any case, if the secret's alias cannot get the value of the credential in use.
     """
     if target.secret.aliases:
         aliases = alias_state_of(target, context)
@@ -139,7 +141,10 @@ def _schedule_by_rules(
 def is_retry_requested_in_vault(
     target: SecretTarget, newest: SecretVersion, due: RotationSchedule, vault: VaultView
 ) -> bool:
-    """Return whether a write to ``rotate_on`` requests another try after a failed one."""
+    """Return whether a write to ``rotate_on`` requests a new credential after a failed one.
+
+    The request does not count while a rotation is unfinished.
+    """
     return not due.open and pending_rotate_on_request(target, newest, vault) is not None
 
 
@@ -157,7 +162,10 @@ def pending_rotate_on_request(
 def unanswered_rotation_request(
     path: Source, document: KvDocument, newest: SecretVersion
 ) -> RotationRequest | None:
-    """Return the current version of a ``rotate_on`` path, unless ``newest`` answers it."""
+    """Return the latest write to a ``rotate_on`` path as a request; None if it is answered.
+
+    ``newest`` answers a write if it was issued for that write, or after it.
+    """
     if document.current not in document.versions:
         return None
     kv_version = document.versions[document.current]
@@ -168,10 +176,11 @@ def unanswered_rotation_request(
 
 
 def _requests_count_from(version: SecretVersion) -> float:
-    """Return the time, on Vault's clock, after which a request is for this one's successor.
+    """Return the time after which a write to ``rotate_on`` requests a successor to this version.
 
-    A static password may be much older than its Docker secret, so a label names the last request
-    that it answers. Only without that label does the engine's date of the Docker secret count.
+    The time is on Vault's clock. A static password may be much older than its Docker secret, so a
+    label names the last request that the password answers. Without that label, the creation time of
+    a much younger Docker secret counts.
     """
     created = parse_nanoseconds(version.identity.created) / 1e9
     if version.identity.source.ending != InvalidatedBy.ROTATION:
@@ -193,11 +202,11 @@ def _is_used_only_by_jobs(version: SecretVersion, swarm: SwarmView) -> bool:
 def _former_versions_to_wait_for(
     former: Sequence[SecretVersion], newest: SecretVersion, context: Context
 ) -> list[SecretVersion]:
-    """Return the former generations that services can be expected to leave."""
+    """Return the former generations that services must leave before the next rotation may start."""
     swarm = context.swarm
     # Jobs are never updated and prove nothing, so nothing waits for them.
     awaited = [version for version in former if not _is_used_only_by_jobs(version, swarm)]
-    # Nor do the others wait for a service that cannot be scheduled, once they have moved on (I8).
+    # Once the other services have moved on, they do not wait for one that no node takes (I8).
     if awaited and (
         newest.is_rollout_complete or is_stalled_by_crashes(newest, (), swarm, context.now)
     ):
@@ -206,7 +215,7 @@ def _former_versions_to_wait_for(
 
 
 def _service_has_other_dead_credential(version: SecretVersion, context: Context) -> bool:
-    """Return whether a service of a generation has a dead credential of another secret."""
+    """Return whether any service that uses this version also has another, invalid credential."""
     swarm = context.swarm
     for service in swarm.services_by_secret.get(version.id, ()):
         for other in map(swarm.version_by_id.get, service.secret_ids - {version.id}):
@@ -229,10 +238,10 @@ def _is_rotation_unfinished(
         former = _former_versions_to_wait_for(former, newest, context)
     # The newest generation has yet to prove itself.
     if not newest.is_rollout_complete:
-        # Services that fail after their bake may do so until the next generation comes. They only
-        # keep the former one from being revoked.
+        # Services that crash after their bake may go on until the next generation comes, so they
+        # must not delay it. They only keep the former generation from being revoked.
         if is_stalled_by_crashes(newest, former, swarm, context.now):
-            # A pair would set this password aside, which another dead credential must not cause.
+            # A static pair would quarantine this password, although another may be at fault.
             return not has_third_user and _service_has_other_dead_credential(newest, context)
         # Services without tasks prove nothing, and may stay so for ever: the rotation then finishes
         # when the former generation is retired.
@@ -254,14 +263,15 @@ SCHEDULE_TOLERANCE = 30.0
 
 @dataclass(frozen=True, slots=True)
 class IdleRoleRotation:
-    """The idle role of a static pair, when Vault rotates it no later than the role in use.
+    """A rotation that Vault has scheduled for the role of a static pair that is not in use.
 
-    A rotation restarts a ``rotation_period``, but does not postpone a ``rotation_schedule``. So the
-    new password of a scheduled role may expire before the one that it replaces.
+    It matters if it comes no later than the expiry of the password in use. When the bridge rotates
+    a role, that restarts a ``rotation_period``, but does not postpone a ``rotation_schedule``. So
+    if services switch to the idle role, their new password may expire before the old one.
 
     Attributes:
         at: The time of Vault's rotation, seconds since the epoch.
-        futile: Whether a switch before that gains no time, as the role in use is scheduled too.
+        futile: Whether switching roles before ``at`` gains no time, since both have a schedule.
         imminent: Whether a switch now might leave no time to switch back.
         collides: Whether Vault rotates both roles at once, which no switch can escape.
     """
@@ -274,7 +284,10 @@ class IdleRoleRotation:
 
 
 def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleRotation | None:
-    """Return how the other role's schedule restricts a switch; None if it does not."""
+    """Return Vault's scheduled rotation of a static pair's idle role; None if it does not matter.
+
+    The rotation matters if it comes no later than the expiry of this generation's password.
+    """
     document, leased = (
         context.vault.paths.get(generation.mirror.identity.source),
         generation.mirror.leased,

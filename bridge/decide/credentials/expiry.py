@@ -1,7 +1,8 @@
 """Raise an alarm for services that will still use a credential when it expires.
 
-The more certain that is, the earlier the alarm (``LeaseEnding``) comes. Every output takes it from
-the holds and findings that are made here.
+Say that `api` uses `db_v3`, which expires at noon. While a replacement is expected, the alarm
+(``LeaseEnding``) comes only shortly before noon. If `db` is paused, so that no replacement will
+come, the alarm comes earlier. Every output takes the alarm from the holds and findings made here.
 """
 
 from __future__ import annotations
@@ -31,7 +32,10 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import InvalidatedBy
 
 ALARM_TTL_SHARE = 1 / 3
-"""Remaining share of a lease's TTL below which it is in danger. Renewal is due at two thirds."""
+"""The share of its TTL that a lease has left when a failing lookup or renewal raises the alarm.
+
+A renewal is due when two thirds are left.
+"""
 
 _ALARM_REASONS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
 _AT_ONCE = -inf
@@ -43,7 +47,7 @@ _HOUR = 3600.0
 def plan_expiry_alarms(
     deadlines: Sequence[CredentialDeadline], decided: Decision, context: Context
 ) -> Decision:
-    """Return the alarms that are on, and the times of the later ones."""
+    """Return a hold for each expiry alarm that is due, and wake-up times for the later alarms."""
     if not deadlines:
         return Decision()
     alarmed = {hold.secret for hold in decided.holds if hold.reason in _ALARM_REASONS}
@@ -82,12 +86,12 @@ def _alarm_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float)
         )
         return _AT_ONCE if obstacle and not is_pending else _NEVER
     if obstacle is None and source.is_renewed_by_vault:
-        return _NEVER  # a single static role gets its next password only when this one ends
+        return _NEVER  # a single static role gets its next password only when Vault rotates it
     return lifetime.expires_at - _alarm_lead_time(deadline, rules, timeout)
 
 
 def _alarm_lead_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float) -> float:
-    """Return the seconds by which the alarm precedes a known end."""
+    """Return how many seconds before a credential's known expiry the alarm is raised."""
     lifetime, source = deadline.lifetime, deadline.generation.mirror.identity.source
     time_for_rollouts = min(2 * timeout, lifetime.length / 2)
     if deadline.obstacle is None:
@@ -157,7 +161,10 @@ def _expiry_text(deadline: CredentialDeadline, context: Context) -> str:
 
 
 def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float | None:
-    """Return the end of a credential, in a form that does not change with each lookup."""
+    """Return the expiry to show, rounded so that the text does not change with each lookup.
+
+    A certificate's expiry, and any expiry within the next hour, is not rounded.
+    """
     expires_at = deadline.generation.expiry_to_report(deadline.lifetime.expires_at)
     is_exact = deadline.generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
     if expires_at is None or is_exact or expires_at <= context.now + _HOUR:
@@ -171,7 +178,10 @@ def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float |
 def services_at_risk_in_outage(
     deadlines: Iterable[CredentialDeadline], alarms: Mapping[str, Hold], context: Context
 ) -> Iterator[tuple[str, Reason]]:
-    """Yield each service whose credential may have expired in an outage, with its reason."""
+    """Yield the name of each service whose credential may expire while Vault is unavailable.
+
+    Each name comes with the reason why Vault is unavailable.
+    """
     for deadline in deadlines:
         alarm = alarms.get(deadline.secret)
         reason = alarm.cause if alarm else None
@@ -185,7 +195,10 @@ def services_at_risk_in_outage(
 def with_expiry_in_outage_message(
     errors: VaultErrors, deadlines: Iterable[CredentialDeadline], context: Context
 ) -> VaultErrors:
-    """Add the time left to the outage that the leader publishes: no command can look it up then."""
+    """Return Vault's errors, with the first expiry of a credential added to an outage's message.
+
+    The leader publishes that message, since commands cannot look up the expiry during the outage.
+    """
     outage = errors.get(ALL_SECRETS)
     in_use = [deadline for deadline in deadlines if deadline.service]
     if outage is None or outage.reason not in VAULT_UNAVAILABLE or not in_use:
@@ -204,7 +217,7 @@ def has_lost_credential(deadlines: Iterable[CredentialDeadline]) -> bool:
 
 
 def first_expiry(deadlines: Iterable[CredentialDeadline], context: Context) -> float | None:
-    """Return when the first credential expires that its holder is not leaving; None if unknown."""
+    """Return the earliest known expiry of the credentials that are not being replaced, or None."""
     times = []
     for deadline in deadlines:
         is_only_renamed = deadline.secret in context.unconfigured_versions and not deadline.obstacle
@@ -224,7 +237,10 @@ def leases_of_removed_entry(
 def _lease_of_removed_entry(
     lease: LeaseCondition, deadline: CredentialDeadline | None
 ) -> LeaseCondition:
-    """Return a lease with its true end, and without a next step that will never come."""
+    """Return a lease's status, corrected for a secret that has left the configuration.
+
+    The status gets the credential's real expiry, and announces no replacement.
+    """
     if deadline is None or deadline.obstacle != OBSTACLE_ENTRY_REMOVED:
         return lease
     lifetime = deadline.lifetime
@@ -238,7 +254,7 @@ def _lease_of_removed_entry(
 def alarm_finding(
     alarm: Hold, deadlines: Sequence[CredentialDeadline], context: Context, *, is_only_outage: bool
 ) -> StatusFinding:
-    """Return the finding for a secret's alarm.
+    """Return the status finding for a secret's expiry alarm.
 
     Args:
         is_only_outage: Whether the secret is held for an outage of Vault, and no service fails.

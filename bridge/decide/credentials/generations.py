@@ -3,7 +3,7 @@
 1. ``stage`` finds the life cycle stage of each generation.
 2. ``usable`` selects those that services may use.
 3. ``due``, ``replacing`` and ``issue`` decide whether to issue a new one now, and which.
-4. ``renew`` and ``revoke`` look after each one until it has ended.
+4. ``renew`` keeps each generation valid while it is needed, and ``revoke`` retires it afterwards.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ def configured_source_generations(
 def with_credentials_to_issue(
     targets: Sequence[SecretTarget], generations: Generations, context: Context
 ) -> list[SecretTarget]:
-    """Return the targets with their usable generations, and those to issue in this cycle."""
+    """Return the targets, each with its usable generations and any credential to issue now."""
     for_scheduling = {
         t.secret.name: _generations_for_scheduling(t, generations, context.swarm)
         for t in targets
@@ -128,11 +128,11 @@ def with_credentials_to_issue(
 def _generations_for_scheduling(
     target: SecretTarget, generations: Generations, swarm: SwarmView
 ) -> list[Generation]:
-    """Return the generations that decide when the next one is issued, newest first.
+    """Return the generations that decide when a secret's next credential is issued, newest first.
 
-    After the first one of the configured source, those of a former source count too while a service
-    has them: they expire and get lost like any other. One that Vault does not answer for is left
-    out, since its mount may be gone for good.
+    The result is empty until the configured source has a generation. From then on, a former
+    source's generations count too while a service has them, since they can expire or be lost. They
+    are left out while Vault does not answer for them, since their mount may be gone for good.
     """
     current = configured_source_generations(target, generations)
     if not current:
@@ -202,10 +202,10 @@ def plan_lease_actions(
 
 
 def keep_rollout_targets(credentials: LeaseDecision, rollouts: Decision) -> LeaseDecision:
-    """Do not retire a credential that a service gets in this cycle.
+    """Return the lease decision without retiring any credential that a service gets in this cycle.
 
-    When one service has failed on it and was rolled back, the next service gets its turn. For that
-    moment nothing uses the credential.
+    Say that one service has failed on a credential and was rolled back, and the next service is
+    about to get that credential. For that moment, the credential looks unused.
     """
     target_ids: set[str] = set()
     for chain in rollouts.chains:
@@ -226,8 +226,8 @@ def _retires_any(chain: Chain, version_ids: set[str]) -> bool:
 def _one_ended_mark_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
     """Return the decision with at most one ``ended`` mark for each credential.
 
-    Several versions may share a credential, and only the last of them revokes it. If the last two
-    were marked in one cycle, each would leave that to the other.
+    Several versions may share a credential, and only the last one to be retired revokes it. If the
+    last two were marked in one cycle, neither would revoke the credential.
     """
     chains: list[Chain] = []
     noted: set[tuple[str, ...]] = set()
@@ -243,7 +243,7 @@ def _one_ended_mark_per_credential(decision: Decision, swarm: SwarmView) -> Deci
 
 
 def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> bool:
-    """Return whether so many leases vanished at once that Vault was restored, or is empty."""
+    """Return whether so many leases are missing that Vault seems to be restored or empty."""
     secrets = 0
     missing = 0
     for of_secret in generations:
@@ -257,7 +257,10 @@ def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> b
 
 
 def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict[str, str]:
-    """Return why services must leave a generation despite windows and limits, by its id."""
+    """Return a message for each generation that is invalid or about to expire, by version id.
+
+    Services must leave these generations despite windows and limits.
+    """
     urgent: dict[str, str] = {}
     for generation in generations:
         version, forced_at = (
@@ -279,7 +282,7 @@ def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict
 def _forced_rotation_times(
     generations: Iterable[Generation], context: Context
 ) -> tuple[float, ...]:
-    """Return the times to come from which services must leave a valid generation."""
+    """Return the future ``forced_rotation_time`` of each generation that is not retired or lost."""
     times = (
         forced_rotation_time(g, context.rollout.timeout)
         for g in generations

@@ -1,19 +1,20 @@
 """Describe the next generation of a credential: its number, name, labels and static role.
 
-A static pair alternates between two roles, here from A to B. It has no third role, which matters in
-four cases:
+A *static pair* is two static roles that services use in turn. Say that services have moved from the
+password of role A to that of role B. The next generation normally rotates A, the idle role. There
+is no third role, which matters in four cases:
 
 - Services crash on B after their bake, before it is good. The next rotation would take A, which has
   the last good password. So the bridge first sets B aside for all services. They roll back to A,
-  and B is rotated. It takes A after all if A's password expires within twice ``rollout.timeout``,
-  since services could not leave it in time. It also takes A if a held job has B, since B would
-  never become free.
+  and B is rotated. The next generation takes A after all if A's password expires within twice
+  ``rollout.timeout``, since services could not leave A in time. It also takes A if a held job has
+  B, since B would never become free.
 - A service is locked out on a former password of B, and others have its present one. The next
   generation takes A if no service has that, even if its password was good.
 - An operator has rolled back from B. The next generation takes B, even if its password was good.
 - Services are split between A and B. No role is idle. If each generation has failed on a different
   service, even ``rollback`` may be unable to bring all services to one of them. No successor can
-  follow B once a service has baked on it, so one that failed on both tries it again.
+  follow B once a service has baked on it, so a service that failed on both tries B again.
 """
 
 from __future__ import annotations
@@ -49,11 +50,14 @@ from bridge.model.versions.documents import (
 from bridge.model.versions.labels import CRASHES, REQUESTS_AFTER, SHAPE, TRIES, VANISHED
 
 LOSS_COUNT_WINDOW = 3600.0
-"""Seconds for which a vanished lease counts towards ``MOST_VANISHED``."""
+"""Seconds for which a lost credential counts towards ``MAX_LOSSES_WITHOUT_PAUSE``."""
 
 
 def recent_loss_times(version: SecretVersion, context: Context) -> list[str]:
-    """Return the times at which earlier generations vanished, within ``LOSS_COUNT_WINDOW``."""
+    """Return when earlier generations were lost, according to a version's label.
+
+    Only losses within the last ``LOSS_COUNT_WINDOW`` seconds are included.
+    """
     times = version.leased.vanished if version.leased else ()
     since = context.memory.event_time
     after = context.now - LOSS_COUNT_WINDOW
@@ -61,7 +65,10 @@ def recent_loss_times(version: SecretVersion, context: Context) -> list[str]:
 
 
 def is_uncounted_loss(generation: Generation, newest: SecretVersion, context: Context) -> bool:
-    """Return whether a generation has vanished, and that has yet to be counted."""
+    """Return whether a generation was lost early, and the newest version's label lacks that loss.
+
+    A credential that merely reached its expiry does not count as a loss.
+    """
     if generation.stage != GenerationStage.VANISHED:
         return False
     if has_expired(generation.mirror, context):
@@ -120,10 +127,13 @@ def issue_action(
 def _answered_request_labels(
     target: SecretTarget, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the labels of the requests that a generation answers, and ``REQUESTS_AFTER``.
+    """Return the labels that record which rotation requests the next generation answers.
+
+    The first dict names the requests. The second has ``REQUESTS_AFTER``, which only a static
+    password gets.
 
     A static password from before a request may be the one that has leaked, so that request stays
-    open for the next generation.
+    open for a later generation.
     """
     vault_request = pending_rotate_on_request(target, newest, context.vault) if newest else None
     in_vault = vault_request.label if vault_request else {}
@@ -145,7 +155,7 @@ def _was_replaced_in_vault(generation: Generation) -> bool:
 
 
 def _next_free_name(target: SecretTarget, context: Context) -> tuple[int, str]:
-    """Return the next number whose Docker name nobody has taken, and that name."""
+    """Return the next version number whose Docker secret name is free, and that name."""
     secret = target.secret
     number = max((version.identity.version for version in target.all_versions), default=0) + 1
     while secret_occupying_name(
@@ -173,7 +183,12 @@ def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
 
 
 def _credential_in_use(generations: Sequence[Generation], context: Context) -> Leased | None:
-    """Return the credential that services stay on; a failed or retiring one for lack of any."""
+    """Return the credential that services rely on, whose static role must not be rotated next.
+
+    That is the newest valid generation that is not abandoned. Without one, it is a failed or
+    retiring generation that a service's spec still has. While a service is locked out, a generation
+    in a spec is preferred to one that no service has.
+    """
     live = [g.mirror for g in generations if g.live]
     kept = [version for version in live if not _is_abandoned(version, context)]
     # A deploy may name a password that is being retired. Its role cannot be rotated then.
@@ -189,7 +204,10 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
 def _are_unused_during_lockout(
     versions: Sequence[SecretVersion], generations: Sequence[Generation], context: Context
 ) -> bool:
-    """Return whether no spec has any of these versions, while one has a lost credential."""
+    """Return whether no service has any of these versions, and some service is locked out.
+
+    A service is locked out if its spec has a generation that is retired or lost.
+    """
     in_specs = context.swarm.services_by_secret
     if any(version.id in in_specs for version in versions):
         return False
@@ -224,7 +242,11 @@ def _is_password_older_than_request(
 
 
 def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, str]:
-    """Return the label by which a generation answers a ``rotate``, whichever rule made it due."""
+    """Return the label that marks the next generation as the answer to a pending ``rotate``.
+
+    The label is set even if the generation is issued for another reason. The result is empty if
+    there is no unanswered request.
+    """
     request = context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name)
     if request is None or any(version.was_issued_after(request) for version in target.mirrors):
         return {}
@@ -232,7 +254,10 @@ def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, s
 
 
 def lasts_until_next_try(generation: Generation, context: Context) -> bool:
-    """Return whether services may stay on a generation until the next one can be tried."""
+    """Return whether a generation is valid, has not failed, and is not about to expire.
+
+    Services can then stay on this generation until another one is tried.
+    """
     if not generation.live or has_generation_failed(generation.mirror):
         return False
     forced = forced_rotation_time(generation, context.rollout.timeout)
@@ -242,7 +267,7 @@ def lasts_until_next_try(generation: Generation, context: Context) -> bool:
 def _history_labels(
     generations: Sequence[Generation], reason: Reason, context: Context
 ) -> dict[str, str]:
-    """Return the labels that carry the counts of failures, crashes and vanished leases forward."""
+    """Return the next generation's labels that count failed tries, crashes and lost credentials."""
     newest = generations[0].mirror if generations else None
     if newest is None or newest.leased is None:
         return {}

@@ -1,4 +1,4 @@
-"""Find out when a credential ends, even if Vault is silent or its source is not configured.
+"""Work out when a credential expires, even if Vault is down or its source is not configured.
 
 Many engines do not show a maximum TTL in their roles. So ``stage`` takes a lease to be at its
 maximum if a renewal grants less than 90 % of its first TTL, or of the role's ``default_ttl`` if
@@ -31,8 +31,8 @@ class Lifetime:
 
     Attributes:
         expires_at: Seconds since the epoch; None if unknown.
-        length: Its whole lifetime in seconds, or the TTL of a lease that is not renewed.
-        is_invalid: Whether it no longer works.
+        length: The whole lifetime in seconds, or the TTL of a lease that is not renewed.
+        is_invalid: Whether the credential no longer works.
         lookup_failure: Why the bridge cannot look it up or renew it; None if it can.
     """
 
@@ -48,11 +48,11 @@ def lifetime_of(generation: Generation, context: Context) -> Lifetime:
     if generation.stage in _INVALID_STAGES:
         return Lifetime(is_invalid=True)
     if version.identity.source.ending == InvalidatedBy.EXPIRY:
-        # from its labels
+        # A certificate's expiry is in its labels.
         lifetime = _lifetime_until(generation.hard_end, generation.lease, context)
         return replace(lifetime, is_invalid=lifetime.is_invalid or bool(generation.rejected))
     if context.vault.inferred:
-        return Lifetime()  # the times of such a view are made up
+        return Lifetime()  # Vault was not queried, so the times in this view are made up
     if version.identity.source.ending == InvalidatedBy.ROTATION:
         return _password_lifetime(version, context)
     return _lease_lifetime(generation, context)
@@ -132,7 +132,11 @@ def _lifetime_without_renewal(
 
 
 def _maximum_expiry(generation: Generation, context: Context) -> float | None:
-    """Return when a renewed lease ends; None if only its custody token's distant limit is known."""
+    """Return the maximum expiry of a lease that is being renewed; None if it is unknown.
+
+    If the role shows no ``max_ttl``, a limit more than one renewal away is only the custody
+    token's, and the lease may expire much earlier.
+    """
     lease, max_expiry, source = generation.lease, generation.hard_end, generation.mirror.lease_role
     role = context.vault.role(source) if source else None
     if isinstance(role, RoleDocument) and role.max_ttl:
@@ -143,7 +147,7 @@ def _maximum_expiry(generation: Generation, context: Context) -> float | None:
 
 
 def last_known_validity(context: Context) -> dict[str, Life]:
-    """Return the life of each lease and static password by Vault's last answer, by version id."""
+    """Return the last known lifetime of each lease and static password, by version id."""
     lives: dict[str, Life] = {}
     for version in context.own_versions:
         if version.leased is None or version.leased.ended:
@@ -165,7 +169,10 @@ def _observed_validity(version: SecretVersion, context: Context) -> Life | None:
 
 
 def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[Source, ...]:
-    """Return the roles that have left the configuration while their credentials are in use."""
+    """Return the roles that have left the configuration, but that the bridge must still read.
+
+    A role is needed while one of its credentials is in use, or has a database user to drop.
+    """
     roles: dict[Source | None, None] = {}
     for version in swarm.versions:
         if version.leased is None or version.leased.ended or version.instance != desired.instance:

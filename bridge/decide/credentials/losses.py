@@ -6,11 +6,11 @@ pause stays short, because those services have no working credential meanwhile (
 Somebody may be revoking credentials on purpose, but a hard limit would leave a service locked out.
 From the third loss within an hour, the pause is 30, 60, 120 and then always 180 s.
 
-After the replacement, ``LeaseUnstable`` stays as a notice. Otherwise losses that cause no wait
+After the replacement, ``LeaseUnstable`` stays as a notice. Otherwise losses that cause no pause
 would never be reported.
 
-A request or the replacement of another credential of the service ends the wait. A request also ends
-the backoff after Vault has refused to issue a credential.
+The pause ends early if somebody requests a rotation, or if another lost credential of the service
+is replaced. A request also ends the backoff after Vault has refused to issue a credential.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds, timestamp
 
 MAX_LOSSES_WITHOUT_PAUSE = 2
-"""Losses within ``LOSS_COUNT_WINDOW`` that are replaced without any pause."""
+"""The most lost credentials within ``LOSS_COUNT_WINDOW`` that are replaced without a pause."""
 
 FIRST_REPLACEMENT_PAUSE = 30.0
 MAX_REPLACEMENT_PAUSE = 180.0
-"""Seconds between two replacements after that; the pause doubles with each further loss."""
+"""The first and the longest pause between two replacements, in seconds; each loss doubles it."""
 
 
 def hold_after_repeated_loss(
     lost: Generation, newest: SecretVersion, context: Context
 ) -> Hold | None:
-    """Return the hold that delays the replacement of a lost generation; None if it is due."""
+    """Return the hold that delays a replacement after repeated losses; None if none is needed."""
     earlier = recent_loss_times(newest, context)
     if len(earlier) < MAX_LOSSES_WITHOUT_PAUSE or not is_uncounted_loss(lost, newest, context):
         return None
@@ -63,7 +63,7 @@ def hold_after_repeated_loss(
 
 
 def repeated_losses_notice(generations: Sequence[Generation], context: Context) -> Hold | None:
-    """Return the notice of repeated losses, which stays after they were replaced.
+    """Return a notice if a secret has lost several credentials within the last hour; else None.
 
     Losses that come minutes apart are replaced at once, so no hold would ever report them.
     """
@@ -77,7 +77,10 @@ def repeated_losses_notice(generations: Sequence[Generation], context: Context) 
 
 
 def losses_forgotten_at(generations: Sequence[Generation], context: Context) -> tuple[float, ...]:
-    """Return the times at which losses stop counting, if there are enough to have an effect."""
+    """Return when each recent loss of a credential leaves ``LOSS_COUNT_WINDOW``.
+
+    The result is empty if there are too few losses to delay the next replacement.
+    """
     newest = generations[0].mirror
     losses = recent_loss_times(newest, context)
     if len(losses) < MAX_LOSSES_WITHOUT_PAUSE:

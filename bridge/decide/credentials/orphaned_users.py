@@ -1,12 +1,15 @@
 """Report the database users that outlive their lease, because Vault drops them in the wrong place.
 
+Say that a MongoDB role creates its users in the database `shop`, but drops them in `admin`. Vault
+then reports a successful revocation, and the user can still log in.
+
 1. Each generation records where its role created the user.
-2. If the role drops users in another database of the same MongoDB, a revocation would only spend
-   the lease. It waits until the role is corrected.
+2. If the role drops users in another database of the same MongoDB, a revocation would end the lease
+   and leave the user. So the revocation waits until the role is corrected.
 3. If the role has another connection by now, the lease is revoked all the same: that may be the
    same server, or a copy that has the user too.
-4. Once such a lease is gone, only an operator can drop the user. The generation is marked, and does
-   not end before the operator has removed its Docker secret.
+4. Once such a lease is gone, only an operator can drop the user. The generation is marked, and is
+   reported until the operator has removed its Docker secret.
 """
 
 from __future__ import annotations
@@ -28,10 +31,10 @@ from bridge.model.versions.documents import Document, RoleDocument, Unreadable
 
 @dataclass(frozen=True, slots=True)
 class RevocationMiss:
-    """The reason why a revocation does not reach a user.
+    """The reason why revoking a lease does not drop its database user.
 
     Attributes:
-        correction: The revocation statement with which it would; None if there is none.
+        correction: The revocation statement that would drop the user; None if there is none.
     """
 
     why: str
@@ -65,13 +68,20 @@ def revocation_miss_of(version: SecretVersion, vault: VaultView) -> RevocationMi
 
 
 def awaits_role_correction(version: SecretVersion, context: Context) -> bool:
-    """Return whether an unused generation stays valid until its role is corrected."""
+    """Return whether an unused generation's revocation waits for its role to be corrected.
+
+    The role's ``revocation_statements`` would drop the user in the wrong database.
+    """
     miss = revocation_miss_of(version, context.vault)
     return bool(miss and miss.correction) and version.id not in context.swarm.used_ids
 
 
 def record_user_place(generation: Generation, context: Context) -> Decision:
-    """Record the place of a valid user that has none, as after an upgrade."""
+    """Return the action that records where a generation's database user was created.
+
+    The decision is empty unless that label is missing, as after an upgrade, and the role names the
+    place.
+    """
     version = generation.mirror
     if version.leased is None or version.leased.user_place or version.is_gone:
         return EMPTY_DECISION
@@ -84,13 +94,13 @@ def record_user_place(generation: Generation, context: Context) -> Decision:
 
 
 def orphaned_user_step(generation: Generation, context: Context) -> NextStep | None:
-    """Return the next step of a user that may have outlived its lease; None if there is none."""
+    """Return the next step if a database user may have outlived its lease; else None."""
     version = generation.mirror
     if version.leased is None or not version.leased.lease:
         return None
     if why := version.leased.user_left:
         if version.is_gone:
-            return None  # the operator's word that the user is dropped
+            return None  # removing the Docker secret confirms that the user was dropped
         return NextStep(
             _DROP_USER_BY_HAND,
             decision=Decision(holds=(orphaned_user_hold(version, RevocationMiss(why)),)),

@@ -1,8 +1,9 @@
-"""Decide which leases to renew while the swarm cannot be used, and how long that helps.
+"""Decide which leases to renew while the swarm is unavailable, and when it must be back.
 
-The context has the last read of the swarm and fresh answers of Vault. Only renewals follow from it:
-they need no leader, because repeating one does no harm. The first renewal of a custody token makes
-it permanent, which is safe once its Docker secret is known to exist.
+Say that the managers lose their quorum, while the tasks of `api` go on using `db_v3`. The bridge
+keeps renewing that lease, from its last read of the swarm and fresh answers of Vault. It does
+nothing but renew: renewals need no leader, because repeating one does no harm. The first renewal of
+a custody token makes it permanent, which is safe once its Docker secret is known to exist.
 
 There are three limits:
 
@@ -41,7 +42,10 @@ from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.model.versions.source import InvalidatedBy
 
 RENEWAL_OVERDUE_SHARE = 1 / 2
-"""Share of the granted TTL below which a renewal has evidently failed; it is due at two thirds."""
+"""A renewal counts as failed once less than this share of the granted TTL is left.
+
+A renewal is due when two thirds are left.
+"""
 
 MIN_LOOKUP_PAUSE = 1.0
 MAX_LOOKUP_PAUSE = 60.0
@@ -64,7 +68,11 @@ def ids_retired_by(plan: Plan) -> frozenset[str]:
 
 
 def versions_to_keep_alive(last_read: LastRead, instance: str) -> list[SecretVersion]:
-    """Return the generations that services have, may have got since the read, or are yet to get."""
+    """Return the generations to renew while the swarm cannot be read.
+
+    These are the generations that services had at the last read, or may get by a rollout or
+    rollback. A retiring or invalid generation is left out.
+    """
     swarm = last_read.swarm
     needed_ids = swarm.used_ids | swarm.rollback_target_ids
     kept: list[SecretVersion] = []
@@ -95,14 +103,14 @@ def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
     decision, _ = plan_renewals_and_revocations(None, [generation], None, context, frozen=True)
     chains = [chain for chain in decision.chains if only_keeps_credentials_valid(chain)]
     if _is_shortened(generation, context):
-        # It is left to expire, but its custody token must not end it earlier.
+        # Let the lease expire, but still renew its custody token, which would end it earlier.
         skipped = action_key(lease_renewal_action(version))
         chains = [chain for chain in chains if action_key(chain[0]) != skipped]
     return Decision(chains=tuple(chains), wake=decision.wake)
 
 
 def _is_shortened(generation: Generation, context: Context) -> bool:
-    """Return whether a leader that this bridge cannot see seems to have retired a lease."""
+    """Return whether a lease was shortened to its grace, as if another leader had retired it."""
     version, lease = generation.mirror, generation.lease
     if lease is None or generation.hard_end is None or generation.hard_end > lease.ends:
         return False  # its last renewal granted the usual TTL
@@ -112,7 +120,7 @@ def _is_shortened(generation: Generation, context: Context) -> bool:
 
 
 def next_lookup_at(version: SecretVersion, context: Context) -> float:
-    """Return when to look a generation up again, and renew it if that is due."""
+    """Return when to next look up a generation in Vault, and renew it if a renewal is due."""
     decision, now = renewals_in_outage(version, context), context.now
     generation, times = generation_of(version, context), list(decision.wake)
     if decision.chains or not times or generation.hard_end == _expiry(generation, context):
@@ -129,7 +137,7 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
 
 
 def credential_status_in_outage(version: SecretVersion, context: Context) -> KeptCredential:
-    """Return a generation's expiries, and the deadline for the swarm's return."""
+    """Return a generation's expiry times, and by when the swarm must be back to replace it."""
     generation, source = generation_of(version, context), version.identity.source
     expires = _expiry(generation, context)
     lives = [life for life in (generation.lease, generation.custody) if life]
@@ -152,7 +160,7 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Kep
 
 
 def _expiry(generation: Generation, context: Context) -> float | None:
-    """Return when a credential expires, or has ended, even if Vault no longer reports that."""
+    """Return when a credential expires or was lost, from memory if Vault no longer reports it."""
     if generation.lease:
         return generation.lease.ends
     version_id, memory = generation.mirror.id, context.memory

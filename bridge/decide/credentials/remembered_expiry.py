@@ -1,4 +1,4 @@
-"""Answers when a lease ends once Vault no longer says so."""
+"""Recalls a lease's expiry from an earlier lookup, for when Vault no longer reports it."""
 
 from __future__ import annotations
 

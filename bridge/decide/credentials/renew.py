@@ -49,7 +49,7 @@ from bridge.model.versions.labels import DEAD
 from bridge.model.versions.source import InvalidatedBy
 
 RENEW_AT_TTL_SHARE = 2 / 3
-"""Share of the granted TTL that is left at a renewal; the jitter adds to it.
+"""The share of the granted TTL that is left when a renewal is due; ``JITTER`` adds to it.
 
 Vault or the bridge can thus be down for more than half a TTL before a credential expires.
 """
@@ -60,7 +60,10 @@ MIN_RENEWAL_INTERVAL = 1.0
 """Minimum seconds between two renewals of one lease, however little Vault grants."""
 
 _TTL_ROUNDING_MARGIN = 2.0
-"""Seconds by which a renewal must follow an event to be seen as later; TTLs are whole seconds."""
+"""Seconds that a renewal waits after a failure to issue, so that it is seen to be later.
+
+Vault reports TTLs in whole seconds.
+"""
 
 _CREDENTIAL_NAMES = {
     InvalidatedBy.LEASE: "lease",
@@ -98,7 +101,7 @@ def plan_renewals_and_revocations(
         version = generation.mirror
         is_frozen = frozen and not is_revocation_requested(version, context.swarm)
         miss = revocation_miss_of(version, context.vault) if generation.lease else None
-        # A revocation that is sure to miss its user would spend the lease for nothing.
+        # A revocation that is sure to miss its user would only end the lease.
         is_suspended = is_frozen or bool(miss and miss.correction)
         may_retire = version.id in due_ids and not is_suspended
         if left := orphaned_user_step(generation, context):
@@ -184,7 +187,11 @@ def _step_by_stage(
 def _step_for_dead_credential(
     generation: Generation, target: SecretTarget | None, context: Context, *, may_retire: bool
 ) -> NextStep:
-    """Mark a dead credential, and revoke what Vault has of it once nothing uses it."""
+    """Return the next step for a credential that no longer works, although Vault may still have it.
+
+    The generation is first labelled as dead. Its lease is then renewed while services use it, and
+    retired afterwards.
+    """
     version, now = generation.mirror, context.now
     if version.leased and not version.leased.dead:
         # The evidence is only in memory, and a restart must not bring the credential back.
@@ -284,9 +291,9 @@ def _unrenewable_expiry(generation: Generation) -> float | None:
 def _next_rotation_step(
     generation: Generation, due: RotationSchedule, due_at: float, context: Context
 ) -> NextStep:
-    """Return when the next generation is issued.
+    """Return the step that tells operators when the next generation will be issued.
 
-    A pause delays it. So does a closed window, unless the one in use expires earlier.
+    A pause delays that time. So does a closed window, unless the credential in use expires earlier.
     """
     if due_at <= context.now and pause_of(context.swarm.pauses, generation.mirror.secret):
         return NextStep("a new credential is issued after the pause")
@@ -351,9 +358,10 @@ def _longest_retry_pause(life: Life, now: float) -> float:
 
 
 def _is_at_max_ttl(lease: Life, longest: float | None) -> bool:
-    """Return whether a renewal cannot extend a lease, and might shorten it.
+    """Return whether a lease already lasts until ``longest``, the end of its role's ``max_ttl``.
 
-    One short renewal is no proof: the role's limit may have been raised since.
+    A renewal could not extend that lease, and might shorten it. A renewal that granted little is
+    not taken as evidence, since the role's limit may have been raised since.
     """
     return longest is not None and lease.ends >= longest - MIN_RENEWAL_INTERVAL
 
@@ -369,7 +377,10 @@ def _renew_at(version: SecretVersion, life: Life) -> float:
 def _step_for_unconfirmed_or_foreign(
     generation: Generation, now: float, *, may_retire: bool
 ) -> NextStep:
-    """Neither renew nor revoke a lease that is unconfirmed, or not this bridge's."""
+    """Return the next step for a lease that Vault has not confirmed, or that somebody else owns.
+
+    The bridge neither renews nor revokes such a lease.
+    """
     version = generation.mirror
     if generation.stage != GenerationStage.FOREIGN:
         return NextStep("it is looked up again")

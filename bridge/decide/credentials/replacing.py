@@ -1,10 +1,11 @@
 """Decide whether to issue a new generation of a credential in this cycle.
 
-One is issued if there is none yet, after a pause if the newest failed, at once if services are left
-with one that is no longer valid, and when a rotation is due or requested.
+The bridge issues a secret's first generation at once, and the next when a rotation is due or
+requested. It replaces a failed generation after a pause, and an invalid one at once.
 
-A rotation waits until the previous one has finished, since more than two credentials would
-otherwise be valid at once. Only the expiry of the one in use overrides that.
+Say that a rotation is due while `api` is still moving from `db_v3` to `db_v4`. Then `db_v5` waits
+until that rotation has finished, since three credentials would otherwise be valid at once. Only the
+coming expiry of the credential in use overrides that wait.
 """
 
 from __future__ import annotations
@@ -61,25 +62,31 @@ from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import parse_seconds, timestamp
 
 MAX_FAILED_GENERATIONS = 3
-"""Generations that may fail in a row while services have a credential that lasts."""
+"""The most generations that may fail in a row while services have a credential that lasts."""
 
 RETRY_SHARES_BEFORE_EXPIRY = (1, 1 / 2, 1 / 16)
-"""Further tries before an expiry, as the share of the time for forced rollouts that is left."""
+"""The moments at which a failed rotation is tried again before the credential in use expires.
+
+Each is the share that is left of the time from ``forced_rotation_time`` to the expiry.
+"""
 
 CRASH_RETRY_DELAY = 1200.0
 """Seconds before the next try if a generation has not cured a crash loop; it doubles each time."""
 
 MOST_VANISHED = losses.MAX_LOSSES_WITHOUT_PAUSE
-"""The name under which this limit was released."""
+"""The released name of ``losses.MAX_LOSSES_WITHOUT_PAUSE``."""
 
 _REASONS_FOR_SHARED_RETRY = {
     Reason.ROLL_FAILED: Reason.NEW_GENERATION,
     Reason.LEASE_UNSTABLE: Reason.LEASE_VANISHED,
 }
-"""The holds that yield to another secret's replacement, each with the reason for issuing then."""
+"""The reasons of the holds that end early when a locked-out service gets another new credential.
+
+Each maps to the reason with which the held secret's generation is then issued.
+"""
 
 IssueDecision = tuple[Reason, str] | Hold | None
-"""The reason and text for issuing now; a hold if one is wanted but must wait; None if unwanted."""
+"""The reason and message for issuing a credential now, a hold if it must wait, or else None."""
 
 
 def with_issue_or_hold(
@@ -113,7 +120,11 @@ def with_issue_or_hold(
 
 
 def _with_sealed_vault_note(hold: Hold, target: SecretTarget, swarm: SwarmView) -> Hold:
-    """Add that Vault's service gets no new generation: the secret's hold hides the service's."""
+    """Return the hold, with a note if a version of this secret has sealed Vault.
+
+    Vault's own service then gets no new generation. The secret's hold would hide the service's
+    hold, which says so.
+    """
     if not any(versions_that_sealed_vault(target.mirrors, swarm)):
         return hold
     seal = "Vault became sealed or unreachable, so its own service waits for an operator"
@@ -182,7 +193,7 @@ def _decide_successor(
     if has_failed and (retry := _decide_retry(target, generations, live, due, context)):
         return retry
 
-    # Services are left with no credential that works, so no window or open rotation counts.
+    # Services have no working credential, so neither a window nor a rotation delays the next.
     lost = _lost_generation(generations, live)
     if lost and lost.stage == GenerationStage.VANISHED and not request_reason:
         return _replace_vanished_credential(target, lost, newest, context)
@@ -196,7 +207,12 @@ def _decide_successor(
 
 
 def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
-    """Return whether a leaked generation has awaited a health check for ``rollout.timeout``."""
+    """Return whether a request to replace a leaked credential has waited too long for a proof.
+
+    The request is a ``rotate`` that revokes at once. It has waited too long if the newest
+    generation is not yet good at the age of ``rollout.timeout``, and a slow health check makes one
+    of its services need longer than that.
+    """
     request, settings = (
         context.swarm.pending_request(RequestCommand.ROTATE, newest.secret),
         context.rollout,
@@ -260,7 +276,10 @@ def _is_forced_by_expiry(due: RotationSchedule, now: float) -> bool:
 def _decide_by_schedule(
     live: Sequence[Generation], due: RotationSchedule, request_reason: str | None, context: Context
 ) -> IssueDecision:
-    """Issue when a rotation is due or requested, and at the latest when an expiry forces it."""
+    """Decide whether a due or requested rotation starts now.
+
+    A closed window or an unfinished rotation delays it, unless the credential in use expires soon.
+    """
     wanted = request_reason is not None or due.is_due(context.now)
     opening = due.window_hold_until(context.rollout.windows, context.now)
     if may_issue_outside_windows(live[0].mirror, context.swarm):
@@ -282,7 +301,10 @@ def _decide_by_schedule(
 
 
 def _unfinished_rotation_hold(live: Sequence[Generation], context: Context) -> Hold | None:
-    """Return the hold that names the users of the former generation."""
+    """Return the hold of a rotation that waits until the former generation is revoked.
+
+    The result is None without a former generation, and while the newest one is not yet good.
+    """
     newest = live[0].mirror
     former = [generation.mirror for generation in live[1:]]
     if not newest.is_rollout_complete:
@@ -301,7 +323,7 @@ def with_rotations_batched(
     generations: Mapping[str, Sequence[Generation]],
     context: Context,
 ) -> list[SecretTarget]:
-    """Return the targets, with rotations brought forward to share an update with others.
+    """Return the targets, with a rotation issued early if one of its services is updated anyway.
 
     A service whose two credentials are due within one ``rollout.timeout`` is then updated once.
     """
@@ -326,9 +348,10 @@ def with_shared_retries(
     generations: Mapping[str, Sequence[Generation]],
     context: Context,
 ) -> list[SecretTarget]:
-    """Return the targets, with retries brought forward for services that get a replacement now.
+    """Return the targets, with delayed credentials issued now if their service gets another one.
 
-    A service that has lost two credentials may start only once it has both (I17).
+    This applies to a service that has lost two credentials. It may start only once one update has
+    replaced both (I17).
     """
     targets = list(targets)
     locked_out = {
@@ -379,15 +402,16 @@ def _with_early_rotation(
 def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generation]) -> bool:
     """Return whether the newest generation is a suspect without a rollback target.
 
-    A suspect is tried alone only after its service was rolled back, so this one never will be.
+    A suspect is tried alone only after its service was rolled back, so this suspect never will be.
     """
     return is_suspect(newest) and all(generation.mirror.quarantined for generation in live)
 
 
 def _is_service_stuck_on_expiring(generations: Sequence[Generation], context: Context) -> bool:
-    """Return whether a service failed on the newest generation, and its own is about to end.
+    """Return whether a service failed on the newest generation, and its older one is expiring.
 
-    The newest may be good for all other services, so that nothing else would replace it.
+    An older generation that is already retired or lost counts too. The newest generation may be
+    good for all other services, so no other rule would issue a successor.
     """
     failed_ids = failed_service_ids(generations[0].mirror)
     for former in generations[1:]:
@@ -411,7 +435,11 @@ def _decide_retry(
     due: RotationSchedule,
     context: Context,
 ) -> IssueDecision:
-    """Decide on the next try after a failure; None if a request makes it an ordinary rotation."""
+    """Decide when to issue the next credential after a failed one.
+
+    The result is None if somebody has requested a rotation and no service is locked out. The rules
+    for ordinary rotations then apply.
+    """
     newest = generations[0].mirror
     request_reason = _request_reason(newest, context.swarm)
     if _is_locked_out(_in_use_except_by_held_jobs(generations, context.swarm)):
@@ -428,7 +456,7 @@ def _decide_retry(
 def _retry_or_hold_after_failure(
     generations: Sequence[Generation], live: Sequence[Generation], context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Return the next try after a failure, or the hold until then."""
+    """Return the reason for replacing a failed generation now, or the hold until the next try."""
     newest = generations[0]
     if newest.live and newest.hard_end is not None and _expires_soon(newest, context):
         # Other services may run on it, and must not lose their credential.
@@ -478,9 +506,10 @@ def _next_try_at(
     *,
     has_fallback: bool,
 ) -> float:
-    """Return when a failed generation is followed by another; infinity for never.
+    """Return when to issue the successor of a failed generation; infinity for never.
 
-    Each try restarts healthy services too, so there is a budget (I11). The earliest time counts.
+    Each try restarts healthy services too, so the number of tries is limited (I11). If several
+    rules give a time, the earliest counts.
     """
     times: list[float] = []
     last_tries = _retry_times_before_expiry(in_use, timeout)
@@ -509,14 +538,17 @@ def _retry_times_before_expiry(in_use: Iterable[Generation], timeout: float) -> 
 
 
 def _has_fallback(newest: Generation, live: Iterable[Generation]) -> bool:
-    """Return whether services have another credential to roll back to; a suspect is none."""
+    """Return whether services can roll back to another valid generation that is no suspect."""
     return any(other is not newest and not is_suspect(other.mirror) for other in live)
 
 
 def _in_use_except_by_held_jobs(
     generations: Iterable[Generation], swarm: SwarmView
 ) -> list[Generation]:
-    """Return the generations in specs, apart from held jobs: a new one would not reach them."""
+    """Return the generations that are in a service's spec, ignoring jobs that are never updated.
+
+    A new generation would not reach those jobs.
+    """
     in_use = []
     for generation in generations:
         services = swarm.services_by_secret.get(generation.mirror.id, ())
@@ -535,7 +567,10 @@ def _is_locked_out(in_use: Iterable[Generation]) -> bool:
 def _lost_generation(
     generations: Sequence[Generation], live: Sequence[Generation]
 ) -> Generation | None:
-    """Return the generation that services are left with although it is retired or gone."""
+    """Return the retired or lost generation that services cannot leave without a new one.
+
+    The result is None if there is no such generation.
+    """
     newest = generations[0]
     services_have_left = has_generation_failed(newest.mirror) or is_rolled_back_by_operator(
         newest.mirror
@@ -551,12 +586,16 @@ def _lost_generation(
 def _replace_unusable_credential(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Return the replacement of a generation that services cannot use any more."""
+    """Return the reason for replacing a generation that services cannot use any more.
+
+    If a service of the generation is missing, the result is a hold until another read confirms
+    that. An operator's request does not wait.
+    """
     why = "services cannot use the former credential"
     if request_reason:
         return Reason.ROTATION_ASKED, why
     if context.swarm.removed_service_ids(newest):
-        # A failure is forgotten with its service, which a manager that lags may only fail to list.
+        # The service may still exist: a manager that lags can omit it, and so hide its failure.
         message = f"a service that had {newest.docker_name} is gone; the bridge looks once more"
         return Hold(secret=newest.secret, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
     return Reason.NEW_GENERATION, why
@@ -565,7 +604,10 @@ def _replace_unusable_credential(
 def _replace_vanished_credential(
     target: SecretTarget, lost: Generation, newest: SecretVersion, context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Replace a vanished credential: after a pause if that keeps happening, and nobody asks."""
+    """Return the reason for replacing a lost credential now, or a hold after repeated losses.
+
+    A write to ``rotate_on`` lifts that hold.
+    """
     why = why_vanished(lost)
     if target.secret.source.is_renewed_by_vault:
         return Reason.ROTATION_DUE, why  # Vault rotates a single static role by design
@@ -585,7 +627,10 @@ def _with_new_generation(
     why: str,
     context: Context,
 ) -> SecretTarget:
-    """Return the target with a new generation, unless its static role cannot be rotated now."""
+    """Return the target with the action that issues a new generation.
+
+    If a static role cannot be rotated now, the target gets a hold instead.
+    """
     create = issue_action(target, generations, reason, why, context)
     if not create.rotate:
         return replace(target, create=create)  # it invalidates no existing password
@@ -614,9 +659,11 @@ def _with_new_generation(
 
 
 def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> bool:
-    """Return whether services that fail on one role of a pair return to the idle one's password.
+    """Return whether services must return to a static pair's former password before a rotation.
 
-    The good password then stays valid (I4), and the failing role becomes free for the rotation.
+    That is so if they crash on the newest password, and the former one is good and not about to
+    expire. The good password then stays valid (I4), and the failing role becomes free for the
+    rotation.
     """
     newest, former = usable[0].mirror, usable[1:]
     if newest.is_rollout_complete:
@@ -632,7 +679,10 @@ def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> boo
 def _role_in_use_hold(
     create: MintGeneration, generations: Iterable[Generation], swarm: SwarmView
 ) -> Hold | None:
-    """Return the hold of a static pair whose next role is still in use: it has no third one."""
+    """Return a hold if the static role to rotate next has a password that is still needed.
+
+    A pair has no third role, so the rotation must wait.
+    """
     if create.source.is_renewed_by_vault:
         return None  # a single role can only be rotated while it is in use
     live = [generation.mirror for generation in generations if generation.live]
@@ -656,7 +706,7 @@ def _role_in_use_hold(
 
 
 def _are_services_split_by_role(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
-    """Return whether services use both roles, and a quarantine keeps them from joining."""
+    """Return whether both roles of a pair are in use, and a quarantine keeps services apart."""
     all_in_use = all(version.id in swarm.services_by_secret for version in live)
     quarantined_for_some = any(version.quarantined_for - {""} for version in live)
     return all_in_use and quarantined_for_some

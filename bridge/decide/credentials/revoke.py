@@ -1,12 +1,12 @@
 """Retire and revoke the credentials that nothing uses any more.
 
-A credential is marked ``retiring`` and its lease is shortened once, to ``grace``. Vault then
-expires it even if the bridge dies. The bridge confirms the expiry before it revokes the custody
-token and removes the Docker secret. If Vault cannot shorten a credential, the bridge revokes it
-after the grace.
+Say that `db_v4` is good, and the last task with `db_v3` has stopped. The bridge marks `db_v3` as
+``retiring`` and shortens its lease once, to ``grace``. Vault then expires the lease even if the
+bridge dies. The bridge confirms the expiry before it revokes the custody token and removes the
+Docker secret. If Vault cannot shorten a credential, the bridge revokes it after the grace.
 
-A good credential is not kept if all services of a newer one are scaled to 0, because they may stay
-so for ever.
+If all services of `db_v4` are scaled to 0, `db_v3` is retired although `db_v4` is not yet good,
+because those services may stay at 0 for ever.
 
 A credential whose Docker secret and alias were removed is retired once it is unused, since no
 service could return to it.
@@ -42,7 +42,7 @@ GRACE_TOLERANCE = 2.0
 """Seconds by which a lease may outlast its grace before it counts as not shortened."""
 
 MAX_WAIT_FOR_EXPIRY = 60.0
-"""Seconds; a run that waits for all work to finish does not wait for a later expiry."""
+"""The most seconds that a run waits for a lease to expire, if it waits for all work to finish."""
 
 REVOCATION_OVERDUE_AFTER = 15.0
 """Seconds after a lease's expiry that Vault may take to revoke it."""
@@ -51,7 +51,7 @@ VAULT_RETRY_PERIOD = 120.0
 """Seconds after a lease's expiry in which Vault retries a failed revocation twice."""
 
 MAX_UNUSED_CREDENTIALS = 2
-"""Credentials of a secret that are kept valid while nothing uses them (I14)."""
+"""The most credentials of one secret that are kept valid while nothing uses them (I14)."""
 
 SHARED_CREDENTIAL_MESSAGE = "a newer version has the same credential"
 
@@ -79,7 +79,8 @@ def ids_safe_to_retire(
 ) -> frozenset[str]:
     """Return the ids of the generations that nothing uses and nothing can need again (I4).
 
-    One that Vault does not answer for is included, but only reported: see ``unrevoked``.
+    A generation that Vault does not answer for is included. It is not revoked, but ``unrevoked``
+    reports it.
     """
     swarm = context.swarm
     alive: list[SecretVersion] = []
@@ -121,10 +122,10 @@ def _retirable_ids(
 def _excess_unused_ids(
     spare: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
 ) -> frozenset[str]:
-    """Return the ids of spares beyond ``MAX_UNUSED_CREDENTIALS``.
+    """Return the ids of the unused valid generations that exceed ``MAX_UNUSED_CREDENTIALS``.
 
-    The target stays, and so does the newest good one, of whichever role (I4). A pipeline's
-    credentials are not counted, since the bridge could not replace them.
+    The newest usable generation is kept, and so is the newest good one, of whichever role (I4).
+    Credentials that a pipeline writes to KV have no limit, since the bridge could not replace them.
     """
     if not target.secret.leased:
         return frozenset()
@@ -172,8 +173,8 @@ def _is_obsolete(
     if version not in target.mirrors:
         return _is_obsolete_of_former_source(version, target, swarm)
     newer = [v for v in alive if version.order < v.order and v in target.mirrors]
-    # A newer one is good and no operator rolled it back. Or all services of the newer one are
-    # scaled to 0: they need no former one, and may stay so for ever.
+    # A newer generation is good and no operator rolled it back. Or all its services are scaled
+    # to 0: they need no rollback target, and may stay at 0 for ever.
     if any(
         _is_good_or_cannot_be_tried(other, target, swarm) and not is_rolled_back_by_operator(other)
         for other in newer
@@ -193,16 +194,17 @@ def _is_obsolete_of_former_source(
 ) -> bool:
     if target.secret.leased and version.quarantined and not version.is_rollout_complete:
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
-    # It stays until the configured source has a good version that is still valid; after a return to
-    # an earlier role, that one may have ended.
+    # The generation stays until the configured source has a good version that is still valid.
+    # After a return to an earlier role, that role's good version may have expired.
     return _has_valid_replacement(target, swarm)
 
 
 def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
     """Return whether services may be rolled back to a generation if a newer one fails.
 
-    Not to one that was never used, nor to a suspect: only the newest generation gets a second try.
-    Of those that an operator rolled back before they were good, ``resume`` leads to the newest.
+    A generation that was never used is no rollback target. Nor is a suspect, since only the newest
+    generation gets a second try. If an operator has rolled back several generations before they
+    were good, only the newest of them counts, since ``resume`` leads there.
     """
     if version.is_rollout_complete:
         return True
@@ -216,7 +218,10 @@ def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) 
 def _is_good_or_cannot_be_tried(
     version: SecretVersion, target: SecretTarget, swarm: SwarmView
 ) -> bool:
-    """Return whether a generation is good, or no service can try it."""
+    """Return whether a generation is good, or all its services are scaled to 0.
+
+    Services at 0 are not enough while another service with tasks has yet to get the secret.
+    """
     if version.is_rollout_complete:
         return True
     return swarm.is_used_only_at_zero_tasks(version.id) and not _awaits_first_version(target, swarm)
@@ -245,7 +250,7 @@ def _has_valid_replacement(target: SecretTarget, swarm: SwarmView) -> bool:
 def ignorable_lost_task_ids(
     version: SecretVersion, target: SecretTarget | None, context: Context
 ) -> frozenset[str]:
-    """Return the ids of tasks on lost nodes that no longer keep a generation valid.
+    """Return the ids of the tasks on down nodes that no longer delay a generation's revocation.
 
     ``overlap_max`` must have passed since a newer generation became good, and since the task's node
     was first seen to be lost: a node that is cut off briefly still runs its tasks.
@@ -272,9 +277,10 @@ def lease_rules_of(target: SecretTarget | None) -> LeaseRules:
 
 
 def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) -> bool:
-    """Return whether the bridge revokes a credential, by the current configuration.
+    """Return whether the bridge revokes a version's credential, instead of letting it expire.
 
-    If the secret is gone or has another kind of source by now, the stored source decides.
+    The configured source decides. If the secret is no longer configured, or has another kind of
+    source by now, the source in the version's labels decides.
     """
     issued_by = version.identity.source
     configured = target.secret.source if target else issued_by
@@ -287,7 +293,12 @@ def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) ->
 def plan_retirement(
     generation: Generation, absent: frozenset[str], rules: LeaseRules, context: Context
 ) -> NextStep:
-    """Mark a generation as never to be renewed again, and shorten or revoke its lease."""
+    """Return the step that marks a generation as retiring, and shortens or revokes its lease.
+
+    A retiring generation is never renewed again. If another version shares the credential, the
+    generation is only marked as ended. ``absent`` has the ids of the tasks on down nodes that no
+    longer count as users.
+    """
     version = generation.mirror
     if context.swarm.is_credential_shared(version.id):
         return _retire_without_revoking(version, context.now)
@@ -309,7 +320,7 @@ _UNUSED_MESSAGE = "nothing uses it any more"
 
 
 def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
-    """Mark a generation as ended without a revocation: another one shares its credential."""
+    """Return the step that marks a generation as ended, but leaves its shared credential valid."""
     chain: Chain = (mark_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
     return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), ending=True))
 
@@ -355,7 +366,9 @@ def step_for_retiring(
     """Return the next step of a generation that is marked ``retiring``.
 
     Args:
-        revoke: Whether the bridge revokes it; if not, it is only watched until it expires.
+        absent: Ids of the tasks on down nodes that no longer count as users.
+        frozen: Whether revocations are suspended.
+        revoke: Whether the bridge revokes the credential; if not, it only waits for the expiry.
     """
     version, lease = generation.mirror, generation.lease
     if generation.unknown:
@@ -410,9 +423,10 @@ def _step_for_retiring_lease(
 
 
 def _shortening_has_failed(version: SecretVersion, grace_deadline: float, context: Context) -> bool:
-    """Return whether Vault refuses to shorten a lease, or has failed to until its grace ran out.
+    """Return whether Vault refuses to shorten a lease, or has kept failing until the grace ended.
 
-    Shortening is a renewal, which needs the role and the user. A revocation needs neither.
+    The lease is then revoked instead. Shortening is a renewal, which needs the role and the
+    database user to exist. A revocation needs neither.
     """
     shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
     failure = context.memory.backoffs.get(action_key(shorten))
@@ -472,7 +486,7 @@ def _revoke_or_rotate_after_grace(
 
 
 def _why_revoked_first(version: SecretVersion, swarm: SwarmView) -> str:
-    """Return why a credential is revoked although services may use it; empty if it is not."""
+    """Return the message for a credential that `--revoke-first` covers; empty for any other."""
     if version.leased is None or version.leased.at_once != REVOKE_BEFORE_ROLLOUT:
         return ""
     used = version.id in swarm.used_ids and not swarm.has_unparsed_objects
@@ -512,7 +526,11 @@ def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) ->
 
 
 def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> NextStep:
-    """Revoke the custody token of a lease that is gone, then mark the generation as ended."""
+    """Return the next step for a lease that is gone: revoke its token, then mark it as ended.
+
+    With ``ends`` false, neither is done yet. An expired lease that Vault fails to revoke is
+    reported instead.
+    """
     version = generation.mirror
     if generation.lease and _is_revocation_stuck(generation.lease, now):
         return _report_stuck_revocation(version, generation.lease, now)

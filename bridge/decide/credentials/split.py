@@ -1,4 +1,8 @@
-"""Detect secrets that each take some fields of a credential, and so get unrelated ones."""
+"""Detect a credential whose fields are split across several secrets by mistake.
+
+Say that `db_user` takes `username` from a database role, and `db_password` takes `password`. Each
+secret gets its own credential from Vault, so the password does not belong to the user.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,10 @@ from bridge.model.swarm.view import grouped
 
 
 def split_credential_holds(desired: Desired) -> Iterator[Hold]:
-    """Yield a hold for each split secret. It only reports: a wrong guess must stop no renewal."""
+    """Yield a hold for each secret that takes only a part of a credential, and another the rest.
+
+    The hold is only reported: a wrong guess must stop no renewal.
+    """
     leased = (secret for secret in desired.secrets if secret.leased)
     for secrets in grouped((str(secret.source), secret) for secret in leased).values():
         if len(secrets) > 1:
@@ -43,7 +50,10 @@ def _splits_of_source(secrets: Sequence[DesiredSecret]) -> Iterator[Hold]:
 
 
 def _paired_fields_used(secret: DesiredSecret) -> frozenset[str] | None:
-    """Return the fields that a secret takes among those that belong together; None for all."""
+    """Return the fields that a secret uses and that only work together, such as user and password.
+
+    The result is None if the secret uses all fields.
+    """
     used, paired = fields_used(secret.content), secret.source.paired_fields
     return used if used is None or paired is None else used & paired
 

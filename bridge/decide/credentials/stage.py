@@ -1,8 +1,8 @@
-"""Says whether each credential that Vault has issued still works, and until when at most.
+"""Says whether each credential that Vault has issued still works, and its maximum expiry.
 
 One such credential is a *generation*. Say that `db_v3` holds a database user. Vault drops that user
-when its lease ends, or the token that it was issued to, its *custody token*. The version's labels
-name both, and the bridge looks both up:
+when its lease ends, or when the token that owns the lease ends: the *custody token*. The version's
+labels name both, and the bridge looks both up:
 
 1. At first the token has a short TTL, so that a crash leaves no user behind: ``PROVISIONAL``.
 2. Once the bridge has renewed the token, `db_v3` is ``ALIVE``.
@@ -10,7 +10,7 @@ name both, and the bridge looks both up:
 
 If somebody revokes the lease before that, the first lookup that misses it makes it ``DOUBTFUL``,
 and the second ``VANISHED``. A static password or a certificate has no lease, so its source says
-how it stands. Start at ``generation_of``; other modules renew, replace and revoke by its result.
+whether it is valid. Start at ``generation_of``; the other modules act on its result.
 """
 
 from __future__ import annotations
@@ -59,18 +59,18 @@ class Generation:
     """One issued credential, with its state in Vault.
 
     Attributes:
-        mirror: The version that holds it.
+        mirror: The version whose Docker secret holds the credential.
         lease, custody: The lease and the custody token, if Vault found them.
         lease_gone, custody_gone: Whether Vault answered that they do not exist.
         hard_end: Its maximum expiry, seconds since the epoch; None if unknown.
         longest: The time at which the lease reaches its role's ``max_ttl``; None if unknown.
-        unknown: Why it could not be looked up.
+        unknown: Why the credential could not be looked up; None if it could.
         trouble: The error with which Vault refuses to renew its lease; empty if there is none.
         ready_at: The time from which its credential works; None once that has passed.
         outdated, final, rejected, revoked_issuer: As in ``CredentialState``.
         dead: The evidence that its credential no longer works, although Vault may still have it.
-        renewals_in_doubt_since: Since when its role fails to issue, if no renewal has succeeded
-            after that.
+        renewals_in_doubt_since: Since when Vault fails to issue credentials of this secret, so that
+            renewals may fail too; None if it does not, or if a renewal has succeeded since.
     """
 
     mirror: SecretVersion
@@ -98,7 +98,7 @@ class Generation:
 
     @property
     def is_retired_or_lost(self) -> bool:
-        """Whether it is retired, gone or foreign, so that no further service may get it."""
+        """Whether the credential is retired, lost or somebody else's, so no service may get it."""
         return self.stage in (
             GenerationStage.RETIRING,
             GenerationStage.VANISHED,
@@ -110,18 +110,18 @@ class Generation:
 
     @property
     def is_withheld(self) -> bool:
-        """Whether no further service may get it: it is over, or clients reject it."""
+        """Whether no further service may get it: it is retired or lost, or clients reject it."""
         return self.is_retired_or_lost or bool(self.rejected)
 
     def expiry_to_report(self, expected: float | None) -> float | None:
-        """Return the expiry to report: while renewals are in doubt, none beyond the granted TTL."""
+        """Return the expected expiry, capped at the lease's current end if renewals may fail."""
         if self.renewals_in_doubt_since is None or self.lease is None:
             return expected
         return self.lease.ends if expected is None else min(self.lease.ends, expected)
 
 
 def generation_of(version: SecretVersion, context: Context) -> Generation:
-    """Return a version as a generation, with its stage."""
+    """Return a version's credential as a ``Generation``, with its stage and its state in Vault."""
     generation = _generation_by_lookups(version, context)
     if generation.is_retired_or_lost:
         return generation
@@ -132,7 +132,10 @@ def generation_of(version: SecretVersion, context: Context) -> Generation:
 
 
 def _why_dead(generation: Generation, context: Context) -> str | None:
-    """Return the evidence that a credential no longer works; an outage is none."""
+    """Return the evidence that a credential no longer works; None without any.
+
+    An outage does not count as evidence.
+    """
     version = generation.mirror
     if version.leased and version.leased.dead:
         return version.leased.dead
@@ -145,7 +148,7 @@ def _why_dead(generation: Generation, context: Context) -> str | None:
 
 
 def why_vanished(generation: Generation) -> str:
-    """Return what happened to a credential that became invalid without the bridge's action."""
+    """Return a message on how a credential became invalid without the bridge revoking it."""
     version = generation.mirror
     if generation.dead:
         return f"the credential of {version.docker_name} no longer works: {generation.dead}"
@@ -165,7 +168,7 @@ def _generation_by_lookups(version: SecretVersion, context: Context) -> Generati
         return replace(generation, stage=GenerationStage.RETIRING)
     if _is_foreign(generation):
         return replace(generation, stage=GenerationStage.FOREIGN)
-    # Without an answer from Vault, nothing is concluded. A missing lease needs none on its token.
+    # Without Vault's answer, nothing is concluded. If the lease is gone, its token is irrelevant.
     if view is None or (generation.unknown and not generation.lease_gone):
         return replace(generation, stage=GenerationStage.UNKNOWN)
     # One miss may come from a standby that lags; a later lookup must confirm it.
@@ -210,7 +213,10 @@ def _is_foreign(generation: Generation) -> bool:
 
 
 def _with_max_expiry(generation: Generation, context: Context) -> Generation:
-    """Return a valid generation with its maximum expiry, and whether it is provisional."""
+    """Return a valid generation with its maximum expiry and any problem with its renewals.
+
+    The stage becomes ``PROVISIONAL`` if the custody token was never renewed.
+    """
     version, lease, custody = generation.mirror, generation.lease, generation.custody
     backoff = context.memory.backoffs.get(action_key(lease_renewal_action(version)))
     if backoff and not backoff.passes:
@@ -232,7 +238,11 @@ def _with_max_expiry(generation: Generation, context: Context) -> Generation:
 
 
 def _renewals_in_doubt_since(generation: Generation, context: Context) -> float | None:
-    """Return since when renewals are in doubt: they need Vault's own database login too."""
+    """Return since when Vault fails to issue this secret's credentials; None if it does not.
+
+    Renewals may then fail too, since they also need Vault's own database login. The result is None
+    again once a renewal has succeeded.
+    """
     lease = generation.lease
     failure = context.memory.backoffs.get(issue_backoff_key(generation.mirror.secret))
     if lease is None or failure is None or failure.since is None:
@@ -252,9 +262,9 @@ def _ready_at(version: SecretVersion, context: Context) -> float | None:
 def _generation_without_lease(
     version: SecretVersion, leased: Leased, context: Context
 ) -> Generation:
-    """Return a static password or a certificate as a generation; its source judges its state.
+    """Return a static password or a certificate as a generation, with its stage.
 
-    One read is enough to prove that it has ended.
+    Unlike a missing lease, an invalid password or certificate needs no second lookup.
     """
     state = _state_of(version, context)
     generation = Generation(
@@ -278,9 +288,10 @@ def _generation_without_lease(
 
 
 def _state_of(version: SecretVersion, context: Context) -> CredentialState:
-    """Return the state by the source; for a certificate, also by the clock and its lookup.
+    """Return the state of a static password or a certificate, as its source judges it.
 
-    A certificate's expiry is thus known even while Vault is down.
+    A certificate is also judged by its lookup and by the clock, so its expiry is known even while
+    Vault is down.
     """
     source, memory, now = version.identity.source, context.memory, context.now
     document, queried_at = context.vault.paths.get(source), context.vault.queried_at(source)
@@ -303,7 +314,10 @@ def _state_of(version: SecretVersion, context: Context) -> CredentialState:
 
 
 def _has_later_password(version: SecretVersion, context: Context) -> bool:
-    """Return whether the swarm has a later password of a static role, so this one is invalid."""
+    """Return whether a later password of this version's static role was mirrored.
+
+    This version's password is then invalid.
+    """
     role = version.leased.role if version.leased else ""
     return any(
         map(
@@ -314,11 +328,14 @@ def _has_later_password(version: SecretVersion, context: Context) -> bool:
 
 
 def has_expired(version: SecretVersion, context: Context) -> bool:
-    """Return whether a missing lease had expired by then, as in an outage of Vault."""
+    """Return whether a credential had reached its expiry when a lookup first missed it.
+
+    The credential then expired, as in an outage of Vault, and nobody revoked it.
+    """
     view = context.vault.generations.get(version.id)
     expiry: float | None
     if version.leased and version.leased.expires:
-        # a certificate's is known without any lookup
+        # A certificate's expiry is known without any lookup.
         expiry = parse_seconds(version.leased.expires)
     elif view and isinstance(view.lease, Life):
         expiry = view.lease.ends
@@ -329,7 +346,7 @@ def has_expired(version: SecretVersion, context: Context) -> bool:
 
 
 def first_missed_times(context: Context) -> dict[str, float]:
-    """Return when each missing generation was first missed, by version id."""
+    """Return when a lookup first missed each missing lease or custody token, by version id."""
     return {
         secret_id: context.memory.vanished.get(secret_id, view.as_of)
         for secret_id, view in context.vault.generations.items()
@@ -372,7 +389,9 @@ def _is_renewal_capped(
 def forced_rotation_time(generation: Generation, timeout: float) -> float | None:
     """Return the time from which services must leave a generation, despite windows and limits.
 
-    A lifetime too short for two rollouts is at least half used, or rotations would never stop.
+    That is two rollout timeouts before the maximum expiry; None if the expiry is unknown. It is
+    never before half the credential's lifetime, or short-lived credentials would be rotated without
+    end.
     """
     if generation.hard_end is None or generation.lease is None:
         return None
@@ -390,7 +409,7 @@ def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendG
 
 @dataclass(frozen=True, slots=True)
 class NextStep:
-    """The next step of a generation.
+    """The next thing that will happen to a generation, and this cycle's actions towards it.
 
     Attributes:
         following: The step, as text for operators.

@@ -1,6 +1,6 @@
 """Report each revocation that is due, but that the bridge does not even attempt.
 
-``revoke`` reports those that fail in Vault, and ``generations`` those that Vault refuses.
+``revoke`` reports the revocations that fail in Vault, and ``generations`` those that Vault refuses.
 An attempt that is never made leaves no error, so a retired user would stay valid unnoticed.
 There are three causes, and each gives the hold ``RevocationFailed``:
 
@@ -38,12 +38,12 @@ def unattempted_revocation_hold(
     *,
     frozen: bool,
 ) -> Hold | None:
-    """Return the hold of a credential that stays valid against the rules or an operator's request.
+    """Return a hold if a revocation is due or requested, but is not attempted; else None.
 
     Args:
         generation: One issued credential; its ``mirror`` is the Docker secret with the value.
-        target: Its secret; None if that is no longer configured.
-        due_ids: The generations that nothing can need again, see ``ids_safe_to_retire``.
+        target: The generation's secret; None if the secret is no longer configured.
+        due_ids: Ids of the generations that are due for revocation, from ``ids_safe_to_retire``.
         frozen: Whether this generation's revocation is suspended (I9).
     """
     version = generation.mirror
@@ -66,9 +66,12 @@ def unattempted_revocation_hold(
 def _failed_lookup_hold(
     version: SecretVersion, error: Unknown, target: SecretTarget | None, context: Context
 ) -> Hold | None:
-    """Return the hold for a failed lookup; None if nobody needs to act on it here."""
+    """Return the hold for a revocation that a failed lookup prevents.
+
+    The result is None if no operator needs to act, or if the secret already reports the error.
+    """
     if error.foreign:
-        return None  # another's lease is never revoked
+        return None  # somebody else's lease is never revoked
     if error.reason == Reason.LOOKING_AGAIN:
         return None  # the answer is still to come
     if error.is_vault_unavailable and target:
@@ -86,7 +89,7 @@ def _failed_lookup_hold(
 def _leftover_alias_hold(
     generation: Generation, target: SecretTarget | None, context: Context
 ) -> Hold | None:
-    """Return the hold of a requested revocation that a leftover alias delays for ever."""
+    """Return a hold if an alias that is no longer configured blocks a requested revocation."""
     version = generation.mirror
     if generation.is_retired_or_lost or not is_revocation_requested(version, context.swarm):
         return None

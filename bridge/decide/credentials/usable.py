@@ -33,7 +33,11 @@ def with_usable_generation(target: SecretTarget, generations: Sequence[Generatio
 def with_former_role_generations(
     target: SecretTarget, former: Sequence[Generation]
 ) -> SecretTarget:
-    """Return the target, so that no service rolls back to a lost credential of a former role."""
+    """Return the target with the unusable generations of its former roles marked.
+
+    No service is then rolled back to a credential that is retired or lost, or that one lookup has
+    missed.
+    """
     withheld_ids = {g.mirror.id for g in former if g.is_withheld}
     doubtful = {
         g.mirror.id: _not_yet_usable_hold(g) for g in former if g.stage == GenerationStage.DOUBTFUL
@@ -46,7 +50,11 @@ def with_former_role_generations(
 def _with_generation_stages(
     target: SecretTarget, generations: Sequence[Generation]
 ) -> SecretTarget:
-    """Return the target with its generations sorted into ended, unproven and removable."""
+    """Return the target with the ids of the generations that services must not get.
+
+    ``ended`` lists those that no service may get again, ``unproven`` those that none may get yet,
+    and ``destroyed`` those whose Docker secret may be removed.
+    """
     removable_ids = {g.mirror.id for g in generations[1:] if g.stage == GenerationStage.ENDED}
     return replace(
         target,
@@ -64,7 +72,7 @@ def _with_generation_stages(
 def with_kv_leases(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> SecretTarget:
-    """Return the target of a KV path whose versions each hold a lease.
+    """Return the target of a KV secret with leases, held if its newest lease is unusable or ending.
 
     A pipeline issues these credentials, so the bridge can report an invalid one but not replace it.
     """
@@ -101,7 +109,7 @@ def with_kv_leases(
 
 
 def _not_yet_usable_hold(generation: Generation) -> Hold:
-    """Return the hold that keeps services from a generation for now."""
+    """Return the hold that says why no service may get a generation yet."""
     version = generation.mirror
     unknown = None if generation.stage == GenerationStage.DOUBTFUL else generation.unknown
     if generation.stage == GenerationStage.PROVISIONAL:
@@ -139,9 +147,12 @@ def has_generation_failed(version: SecretVersion) -> bool:
 
 
 def may_update_explain_failure(service: Service, context: Context) -> bool:
-    """Return whether an update is running, or has stopped on anything that is not proven.
+    """Return whether a service's failing tasks may be due to an update of the service.
 
-    A rollback that fails too stays open or paused for ever, and clears the update that it undid.
+    That is so while Swarm runs an update, after somebody's deploy was paused, and while the rollout
+    of an unproven version is open. Once Swarm has finished or paused a rollback to a proven
+    version, that rollback explains nothing. If its tasks fail too, it stays open for ever, and
+    shows that the undone update was not the cause.
     """
     if service.update in UPDATE_IN_PROGRESS:
         return True
@@ -159,12 +170,15 @@ def may_update_explain_failure(service: Service, context: Context) -> bool:
 
 
 def failed_service_ids(version: SecretVersion) -> set[str]:
-    """Return the ids of the services that failed on it, other than as a suspect; "" for all."""
+    """Return the ids of the services for which a version is quarantined after a failure.
+
+    A quarantine as a suspect does not count. The empty id stands for all services.
+    """
     return set(version.quarantines(QuarantineCause.FAILURE, QuarantineCause.SERVICE))
 
 
 def failure_quarantines(version: SecretVersion) -> list[Quarantine]:
-    """Return the quarantine marks that no operator set."""
+    """Return a version's quarantines, except those that an operator set."""
     return [mark for mark in version.asides.values() if mark.by != QuarantineCause.OPERATOR]
 
 
@@ -179,7 +193,10 @@ def is_rolled_back_by_operator(version: SecretVersion) -> bool:
 
 
 def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
-    """Return the valid generations that have not failed; rolled-back ones as a last resort."""
+    """Return the valid generations that have not failed.
+
+    Generations that an operator has rolled back are included only if there is no other.
+    """
     live = [g for g in generations if g.live and not has_generation_failed(g.mirror)]
     return [g for g in live if not is_rolled_back_by_operator(g.mirror)] or live
 
