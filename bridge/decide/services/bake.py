@@ -1,14 +1,15 @@
 """The two waits after a service has converged: the bake, and the proof.
 
-The *bake* is ``rollout.bake``. All tasks must stay up for it, and the service's other secrets wait
-for nothing more. The *proof* is one task's life: for as long as the health check needs to fail, or
-a worker's whole run. Lives never add up. Until then the rollout stays open.
+Say that ``rollout.bake`` is 30 s, and the health check of `api` needs 90 s to fail. All tasks must
+stay up on `db_v2` for 30 s: the *bake*. After that, the other secrets of `api` may be rolled out.
+But the rollout of `db_v2` stays open until one task has been up for 90 s: the *proof*. For a
+worker, the proof is one whole run. The uptimes of several tasks never add up to a proof.
 
 The bake begins when all tasks are up, so it overlaps Swarm's ``monitor``. It never ends before
-Swarm has finished the update. The proof counts from a task's start, and from the latest failure. A
-leader dates the starts that it sees by its own clock; a new one has to trust the swarm's.
-``verify`` runs after both, when the application has warmed up. Its result counts only for the tasks
-that were running then.
+Swarm has finished the update. The proof counts from a task's start, or from the latest failure if
+that is later. A leader dates the starts that it sees by its own clock; a new leader has to trust
+the swarm's. ``verify`` runs after both waits, when the application has warmed up. Its result counts
+only for the tasks that were running then.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ from bridge.model.text.times import timestamp
 
 @dataclass(frozen=True, order=True, slots=True)
 class ProofDeadline:
-    """The time at which a task's life proves the candidates, and the message until then."""
+    """The time at which a task has been up long enough to prove the new versions.
+
+    ``note`` is the message that is shown until then.
+    """
 
     at: float = 0.0
     note: str = ""
@@ -37,7 +41,11 @@ class ProofDeadline:
 def bake_ends_at(
     service: Service, candidates: Collection[str], watch: TaskWatch, context: Context
 ) -> float:
-    """Return the end of the bake. The time in rollouts that a deploy cut short counts too."""
+    """Return when a service's bake ends.
+
+    Time that its tasks ran on the candidates in earlier rollouts counts too, if a deploy
+    interrupted those rollouts.
+    """
     earlier = 0.0
     if context.memory.trials:
         versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
@@ -52,7 +60,10 @@ def proof_deadline_of(
     watch: TaskWatch,
     context: Context,
 ) -> ProofDeadline:
-    """Return the longest proof that any of some versions needs on a service."""
+    """Return when a service will have proved its candidates, if its tasks stay up.
+
+    The health check and a worker's runs each set a deadline, and the latest counts.
+    """
     versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
     unproven = frozenset(
         v.id for v in versions if not (v.is_rollout_complete or v.has_baked(service.id))
@@ -86,7 +97,7 @@ def proof_deadline_of(
 
 
 def _long_proof_explanation(service: Service, run: float, timeout: float) -> str:
-    """Return the sentences that explain a proof beyond ``rollout.timeout``; else empty."""
+    """Return the sentences that say why a proof outlasts ``rollout.timeout``; else empty."""
     if run == inf and service.restart_delay > timeout:
         return f". The next one follows its restart delay of {service.restart_delay:g} s"
     if not timeout < run < inf:

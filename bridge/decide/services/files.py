@@ -1,4 +1,8 @@
-"""Matches a mapping's entries to a service's references, and checks that the result is possible.
+"""Matches a service's configured files to the secret references in its spec, and finds conflicts.
+
+An *entry* is one configured file of a service, with its *fields*: target, uid, gid and mode. Say
+that `api` mounts `db_v1` at the target `db`, and its only entry has `target: password`. The next
+update then renames that file (case 2 below).
 
 A service may mount one Docker secret under several targets. All those references move to a new
 version together (I2), each keeping its own file (I3). The fields of a configured entry apply only
@@ -60,14 +64,14 @@ class ServiceFiles:
     """The files of one secret in one service.
 
     Attributes:
-        references: The references that move, in the service's order.
-        edits: The configured fields for single references.
+        references: The spec's references to the secret, which move to a new version together.
+        edits: The configured target, uid, gid and mode for existing references.
         adds: The references to add.
         changes: A description of each difference from the configuration.
         hold: The reason why the service cannot have the files as configured.
         shared: A notice that the engine will give files of one secret the same owner and mode,
             although they differ; else empty.
-        becomes: The file that the configuration wants at each reference's target.
+        becomes: The secret's file that the configuration wants at each reference's target.
         drops: The targets to remove.
     """
 
@@ -82,7 +86,10 @@ class ServiceFiles:
 
     @property
     def needed_files(self) -> dict[str, str]:
-        """The version's file that each target needs; the empty name without ``files``."""
+        """The name of the secret's file that each target needs, by target.
+
+        The name is empty for a secret without ``files``.
+        """
         kept = (ref for ref in self.references if ref.target not in self.drops)
         needed = {ref.target: self.becomes.get(ref.target, ref.file) for ref in kept}
         return needed | {file.target or "": file.file for file in self.adds}
@@ -92,12 +99,15 @@ class ServiceFiles:
     def swap_to(
         self, name: str, to_id: str, to_name: str, files: Mapping[str, StoredFile] | None = None
     ) -> Swap:
-        """Return the swap that moves the references to a version with all needed ``files``."""
+        """Return the change of the spec that moves these references to another version.
+
+        ``files`` has that version's Docker secrets by file, and must include all ``needed_files``.
+        """
         ids = (secret_id for ref in self.references for secret_id in (ref.secret_id, ref.docker_id))
         needed = (
             {target: files[file] for target, file in self.needed_files.items()} if files else {}
         )
-        # Without ``files`` the version is its own file, unless only an alias is left of it.
+        # Without ``files``, a version is one Docker secret, unless only its alias is left.
         is_plain = not any(self.needed_files.values()) and all(
             f.id == to_id for f in needed.values()
         )
@@ -118,7 +128,10 @@ class ServiceFiles:
 
 
 class _EntryMatch(NamedTuple):
-    """The edits and additions that entries stand for; ``is_ambiguous`` if an entry is ambiguous."""
+    """The edits of references, and the new references, that a file's configured entries ask for.
+
+    ``is_ambiguous`` is set if an entry could mean any of several references.
+    """
 
     edits: tuple[FileEdit, ...] = ()
     adds: tuple[FileFields, ...] = ()
@@ -136,14 +149,14 @@ def service_files_of(
     named: Collection[str] = ("",),
     former_names: Mapping[str, str] | None = None,
 ) -> ServiceFiles:
-    """Return the files that a service has, or should have, of a secret.
+    """Return a service's references to a secret, and the changes that the configuration asks for.
 
     Args:
         name: The secret's name.
         files: The configured entries; empty if the configuration does not list the service.
         own: Ids of the secret's versions.
         unmapped: Ids of the versions of secrets that have left the configuration.
-        named: The secret's files, as in ``Content.by_file``.
+        named: The names of the secret's files, as in ``Content.by_file``.
         former_names: As in ``DesiredSecret``.
     """
     references = service.references_to(own)
@@ -231,7 +244,7 @@ def _with_target(file: FileFields, name: str) -> FileFields:
 def _with_edits(
     service: Service, name: str, by_file: Mapping[str, tuple[FileFields, ...]], files: ServiceFiles
 ) -> ServiceFiles:
-    """Return the files with the edits and additions that the entries stand for."""
+    """Return ``files`` with the edits and new references that the configured entries ask for."""
     edits, adds, hold = files.edits, files.adds, None
     for file, entries in by_file.items():
         stem = name_of_file(name, file)
@@ -249,7 +262,10 @@ def _with_edits(
 def _with_conflict_checks(
     service: Service, name: str, files: ServiceFiles, swarm: SwarmView
 ) -> ServiceFiles:
-    """Return the files with a hold for a new conflict, and a notice of shared owner and mode."""
+    """Return ``files`` with a hold if its changes would make two of the service's files conflict.
+
+    The result also has a notice if Docker will give several files the same owner and mode.
+    """
     if files.references and not files.adds and not files.changes:
         # No file changes. A conflict that exists already is no reason to hold a rollout.
         by_file = ((files.becomes[ref.target], ref) for ref in files.references)
@@ -267,7 +283,10 @@ def _with_conflict_checks(
 def _match_entries(
     references: tuple[Reference, ...], files: tuple[FileFields, ...], name: str
 ) -> _EntryMatch:
-    """Return the reference that each entry means. The module's docstring has the reasons."""
+    """Return which reference each configured entry edits, and which entries add a reference.
+
+    The module's docstring lists the cases.
+    """
     targets = {ref.target for ref in references}
     if len(files) == 1 and files[0].target is None and references:
         if len(targets) == 1:  # the only reference
@@ -342,7 +361,10 @@ def _differences(ref: Reference, file: FileFields) -> Iterator[str]:
 
 
 def _shared_fields_notice(by_file: Iterable[tuple[str, Reference]]) -> str:
-    """Name the target whose owner and mode override others of one file; empty if all agree."""
+    """Return a notice if references to one Docker secret differ in owner or mode; else empty.
+
+    Docker gives them all the owner and mode of the last reference.
+    """
     for references in grouped(by_file).values():
         if len({(ref.uid, ref.gid, ref.mode) for ref in references}) > 1:
             last = references[-1]
@@ -368,10 +390,11 @@ def _hand_made_ids(
     *,
     has_file: bool,
 ) -> frozenset[str] | Hold:
-    """Return the ids of the hand-made secrets to take over, or a hold.
+    """Return the ids of a service's hand-made Docker secrets that the bridge's file replaces.
 
-    Labels decide, not names: a secret with a bridge's labels is left alone, unless it has left this
-    bridge's configuration.
+    The result is a hold if several could be meant, or if the Docker secret belongs to another
+    bridge. A Docker secret with a bridge's labels is left alone whatever its name, unless its
+    secret has left this bridge's configuration.
 
     Args:
         names: The file's own name, then its former ones.
@@ -403,9 +426,10 @@ def _references_named(service: Service, names: Iterable[str]) -> Iterable[Refere
 def _renamed_ids(
     service: Service, files: tuple[FileFields, ...], unmapped: AbstractSet[str]
 ) -> frozenset[str]:
-    """Return the ids of the versions whose secret was renamed or replaced in the configuration.
+    """Return the ids of the versions of an unconfigured secret that these entries take over.
 
-    The configuration has another secret for the same targets, and nothing rotates the former one.
+    A version is taken over if the entries name all its targets in the service, as after a secret
+    was renamed in the configuration. Nothing would rotate that version otherwise.
     """
     if not unmapped:
         return frozenset()
@@ -418,7 +442,10 @@ def _renamed_ids(
 def _choose_hand_made(
     service: Service, name: str, candidates: list[Reference]
 ) -> frozenset[str] | Hold:
-    """Return the id of the hand-made secret that an entry without a target means, or a hold."""
+    """Return the id of the hand-made secret that an entry without a target replaces.
+
+    The result is a hold if several hand-made secrets could be meant.
+    """
     ids = frozenset(ref.secret_id for ref in candidates)
     if len(ids) <= 1:
         return ids  # one Docker secret, under however many targets
@@ -471,7 +498,10 @@ def _conflicting_pairs(references: Iterable[Reference]) -> Iterator[tuple[Refere
 def _target_taken_hold(
     service: Service, swap: Swap, one: Reference, other: Reference, swarm: SwarmView
 ) -> Hold:
-    """Return the hold that names the file in the way. The moving files may have no id yet."""
+    """Return the hold for two conflicting files, which names the Docker secret in the way.
+
+    The Docker secrets of the new version may not exist yet, so ``swap`` may have placeholder ids.
+    """
     new = {swap.to_id, *(file.id for file in swap.files.values())}
     ours, theirs = (other, one) if other.secret_id in new else (one, other)
     if theirs.secret_id in new:

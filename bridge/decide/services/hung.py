@@ -30,7 +30,10 @@ _STATES_THAT_MAY_HANG = frozenset((None, UpdateState.UPDATING))
 def wake_updater_action(
     service: Service, observed: ServiceObservation, started_at: str
 ) -> WakeUpdater | None:
-    """Return the write that wakes a hung updater, once for each rollout and set of dead nodes.
+    """Return the service write that restarts a hung or wrongly paused update; else None.
+
+    The write is sent only once for each rollout and cause: a set of dead nodes, or the task for
+    which Swarm paused.
 
     Args:
         started_at: The time in the rollout's record, which identifies the rollout.
@@ -82,7 +85,10 @@ def is_paused_without_failure(service: Service, observed: ServiceObservation) ->
 
 
 def _blamed_task_is_worker_exit(service: Service, observed: ServiceObservation) -> bool:
-    """Return whether the engine names a worker's exit with 0; one short run is no verdict."""
+    """Return whether the task that Swarm's update message names is a worker that exited with 0.
+
+    The length of the run is ignored, since one short run is no evidence against a version.
+    """
     return _blamed_task_id(service) in observed.progress.runs.exited
 
 

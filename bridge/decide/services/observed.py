@@ -30,14 +30,14 @@ from bridge.model.versions.documents import Unreadable
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceObservation:
-    """The tasks of a service, measured against its candidates.
+    """One cycle's facts about a service's tasks, and how far they have proved its new versions.
 
     Attributes:
         settled_at: The time from which the service does not count towards ``max_in_flight``.
         baked_at: The end of both the bake and the proof. None before convergence, and after a
             failed verification; infinite while an answer is awaited.
         lacks_only_proof: Whether the bake is over, and the proof is not.
-        awaits: The reason and message for a bake that outlasts ``rollout.bake``.
+        awaits: The reason and message for waiting longer than ``rollout.bake``; else None.
         refuted: The message of a failed verification; empty without one.
         crashing: The message of a crash loop; empty without one.
         wake: The times at which any of this changes without an event.
@@ -71,7 +71,7 @@ class ServiceObservation:
 def observe_service(
     service: Service, context: Context, *, baseline_expires: bool
 ) -> ServiceObservation:
-    """Measure the tasks of a service, and work out when they will have settled and baked.
+    """Return the progress of a service's tasks, and when its bake and proof will be over.
 
     Args:
         baseline_expires: Whether a rollback would return to an expiring credential. A failed
@@ -146,7 +146,10 @@ def _with_verification_result(
 def _due_verification(
     service: Service, candidates: Iterable[str], tasks: frozenset[str], context: Context
 ) -> Verification | None:
-    """Return the verification that is due; its result counts only for these versions and tasks."""
+    """Return the ``verify`` probe to run for a service's new versions; None if none is needed.
+
+    The probe's result counts only for these versions and tasks.
+    """
     probe = probe_for(service.name, context.desired.verify)
     unverified = {
         version_id
@@ -161,9 +164,10 @@ def _due_verification(
 
 
 def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, ...]]:
-    """Return the message of a crash loop, and when it stops counting; empty without one.
+    """Return the message for a service's crash loop, and the times at which the message changes.
 
-    A loop is only reported, and excuses no later version.
+    Both are empty without a loop. A loop is only reported: it does not excuse failures on a later
+    version.
     """
     history = context.swarm.history_of(service)
     loop = history.failure_loop_to_report(context.now)
@@ -189,7 +193,11 @@ def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, .
 
 
 def _may_be_a_worker(service: Service, context: Context) -> bool:
-    """Return whether no new version explains a service's exits, and no task has ever stayed up."""
+    """Return whether a service that exits with 0 may be a worker that lacks its ``kind``.
+
+    That is so if it has no new version that could explain the exits, and no task is known to have
+    stayed up for long.
+    """
     if service.configured_kind or candidate_version_ids(service, context.swarm, context.instance):
         return False
     return longest_known_uptime(service, context) < RECENT_FAILURE_SECONDS

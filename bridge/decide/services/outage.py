@@ -9,7 +9,7 @@ from bridge.model.swarm.service import Service
 
 
 def may_end_outage(version: SecretVersion, service: Service, context: Context) -> bool:
-    """Return whether a version is tried again as a repair, since no task stays up without it."""
+    """Return whether to retry a failed version on a service, since no task stays up without it."""
     if version.id in service.secret_ids or not _may_be_retried_as_repair(version, service):
         return False
     if service.runs_to_completion or not service.desired_tasks:

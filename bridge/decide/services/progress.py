@@ -39,12 +39,16 @@ CLEAN_EXIT_MESSAGE = (
     f"{_EXITED_WITH_0}; read its log first: a service that exits by design needs `kind: worker` or"
     " `kind: job`, and any other `kind: server`"
 )
-"""The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
+"""The message for a task that exited with 0, with the advice to set ``kind``.
+
+The engine stops an unhealthy container. If that container exits with 0, its task is ``complete``
+and shows no error.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class TaskStarts:
-    """Evidence of whether the processes of some tasks were started.
+    """A set of tasks, with properties that say whether their processes were started.
 
     Attributes:
         tasks: Excludes tasks on nodes that are down, of which the engine shows a stale state.
@@ -63,7 +67,10 @@ class TaskStarts:
 
     @property
     def with_start_error(self) -> list[Task]:
-        """The tasks whose error says why they do not start. Only refused ones stop an update."""
+        """The tasks that failed to start or, if there are none, those that no node takes.
+
+        Swarm stops an update only for tasks that failed to start.
+        """
         return self.failed_to_start or [task for task in self.tasks if task.unplaced]
 
     hindered = with_start_error  # released name
@@ -95,11 +102,11 @@ class RolloutProgress:
 
     Attributes:
         wanted: Ids of those secrets.
-        good: Ids of the tasks that run with all of them, or rest between two regular runs.
+        good: Ids of the tasks that run with all of them, or count as up between a worker's runs.
         failed: Ids of the tasks that had all of them, and failed.
         lost: Ids of the tasks on nodes that are down.
         others: The number of live tasks that lack a wanted secret, including those shutting down.
-        stale: The number of those that are not shutting down.
+        stale: The number of the ``others`` that are not shutting down.
         desired: The number of tasks that the orchestrator wants with the wanted secrets.
         error: The latest error of a task with the wanted secrets; empty without one.
         starts: Evidence of whether the tasks with the wanted secrets were started.
@@ -238,7 +245,11 @@ def last_error(
 
 
 def clean_exit_message(service: Service | None) -> str:
-    """Return the words for an exit with 0, which advise ``kind`` only if nothing shows the kind."""
+    """Return the message for a task that exited with 0.
+
+    The message advises setting ``kind`` unless the service has a ``kind``, a health check or a
+    port.
+    """
     return (
         _EXITED_WITH_0
         if service and (service.configured_kind or service.looks_like_server)
@@ -247,12 +258,18 @@ def clean_exit_message(service: Service | None) -> str:
 
 
 def is_missing_task_on_its_way(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return ``TaskHistory.is_missing_task_on_its_way`` for some tasks."""
+    """Return whether Swarm is starting a task that the service lacks, as after a rollback.
+
+    The task does not count if its predecessor exited by itself, because it may do so too.
+    """
     return TaskHistory.of(service, tasks).is_missing_task_on_its_way()
 
 
 def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: float) -> bool:
-    """Return ``TaskHistory.is_replacing_lost_tasks`` for some tasks."""
+    """Return whether all missing tasks were lost with their nodes, and are being replaced.
+
+    A replacement that was created before ``since`` has taken too long, and does not count.
+    """
     return TaskHistory.of(service, tasks).is_replacing_lost_tasks(since)
 
 
@@ -261,7 +278,7 @@ VANISHING_TASKS_MESSAGE = (
 )
 
 MAX_OBSERVATION_GAP = 10.0
-"""The most seconds that count between two observations; time that no bridge watched does not."""
+"""The most seconds that are counted between two observations; no bridge watched a longer gap."""
 
 
 def advance_task_observations(
@@ -272,10 +289,10 @@ def advance_task_observations(
     *,
     settings: Rollout | None = None,
 ) -> TaskWatch:
-    """Return the service's watch, advanced by one observation.
+    """Return a service's ``TaskWatch``, updated with this cycle's observation of its tasks.
 
-    The watch restarts when the secrets or the task template change: after somebody's faulty update
-    is rolled back, its tasks are no evidence about the secrets.
+    The ``TaskWatch`` starts afresh when the secrets or the task template change. Say that
+    somebody's faulty update is rolled back: its failed tasks are no evidence about the secrets.
     """
     lost = progress.lost | (before.lost if before else frozenset())
     fresh = TaskWatch(
@@ -333,7 +350,11 @@ def _is_bake_uninterrupted(service: Service, progress: RolloutProgress, before: 
 def _task_start_times(
     progress: RolloutProgress, before: TaskWatch | None, now: float
 ) -> dict[str, float]:
-    """Return ``TaskWatch.up_since``. Only a first observation has to trust the swarm's clocks."""
+    """Return since when each running task counts as up, by task id.
+
+    A failure of any task restarts the count. Only the first observation has to trust the swarm's
+    clocks.
+    """
     tasks = progress.starts.tasks
     if before is None:
         earlier_starts: Mapping[str, float] = {}
@@ -359,7 +380,7 @@ def _with_failures(
     progress: RolloutProgress,
     settings: Rollout,
 ) -> TaskWatch:
-    """Return a watch with the result of the failures since the observation before it."""
+    """Return the ``TaskWatch`` with ``died`` and ``crashed_at`` set for newly failed tasks."""
     now = watch.looked
     has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)
     # A machine that dies takes its tasks with it, which is no evidence against the version.
@@ -394,10 +415,10 @@ def _is_all_up(service: Service, progress: RolloutProgress) -> bool:
 
 
 def _count_vanished(progress: RolloutProgress, before: TaskWatch) -> dict[tuple[int, str], int]:
-    """Return ``TaskWatch.vanished``, with the tasks that vanished since the last observation.
+    """Return for each slot how many started tasks Swarm has replaced without listing their end.
 
-    A task without a successor was scaled away. One that the orchestrator stops is seen ending
-    first, unless it stops between two reads.
+    A task that vanishes without a successor was scaled away, and is not counted. A task that the
+    orchestrator stops is normally seen stopping first, unless it stops between two reads.
     """
     listed = {task.id for task in progress.starts.tasks} | progress.lost
     filled = {task.slot_key for task in progress.starts.tasks if not task.should_stop}
@@ -411,10 +432,14 @@ def _count_vanished(progress: RolloutProgress, before: TaskWatch) -> dict[tuple[
 def _stuck_and_idle_seconds(
     progress: RolloutProgress, before: TaskWatch, gap: float
 ) -> tuple[float, float]:
-    """Return the seconds in which no task could start, and those in which none became good."""
+    """Return the new totals of ``TaskWatch.stuck`` and ``idle``, after ``gap`` more seconds.
+
+    ``stuck`` is the time in which no task could start, and ``idle`` the time in which no further
+    task came up.
+    """
     starts = progress.starts
     if starts.with_start_error and starts.starting:
-        # One observation cannot show whether the starting tasks will be hindered too.
+        # One observation cannot show whether the starting tasks will fail to start too.
         return before.stuck, before.idle + gap
     if starts.with_start_error and not starts.has_any_exited:
         return before.stuck + gap, before.idle
@@ -444,10 +469,10 @@ def leaves_in_flight_at(
 ) -> float:
     """Return when a converged service stops counting towards ``max_in_flight``.
 
-    Its present tasks must have run for as long as ``Monitor``. The engine waits that long before it
-    reports ``completed``, but with ``continue`` tasks may be younger, and a new swarm leader
-    reports it at once. So the engine's word counts only if it has watched the youngest task for all
-    that time, and if the update has lasted as long on the bridge's own clock.
+    The service's present tasks must have run for as long as ``Monitor``. The engine waits that long
+    before it reports ``completed``, but with ``continue`` tasks may be younger, and a new swarm
+    leader reports ``completed`` at once. So that state counts only if the engine has watched the
+    youngest task for all that time, and if the update has lasted as long on the bridge's own clock.
     """
     written = [task.written for task in tasks if task.id in watch.good]
     watched_by_engine = 0.0
@@ -462,7 +487,10 @@ def leaves_in_flight_at(
 
 
 def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) -> float:
-    """Return the seconds left for the next good task, including the engine's monitor and delay."""
+    """Return the seconds until a rollout times out, unless a further task comes up.
+
+    The limit is ``rollout.timeout`` plus the service's ``monitor`` and ``delay``.
+    """
     return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
 
 

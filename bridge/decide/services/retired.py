@@ -1,4 +1,8 @@
-"""Detects from a service's spec and tasks that somebody gave it a retired version."""
+"""Detects from a service's spec and tasks that somebody gave it a retired version.
+
+Say that `db_v2` is good and `db_v1` was declared unused. If somebody then deploys an old stack file
+that names `db_v1`, the service may be using a revoked password.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import hand_made_base_names
 
 HandMadeIdsByName = Mapping[str, tuple[str, ...]]
-"""Ids of hand-made Docker secrets, by the name of each secret that they may be a version of."""
+"""Ids of hand-made Docker secrets, by each secret name that their own name suggests."""
 
 _LABEL_PRECISION = 1.0
 """Seconds by which a time in a label may be too early, because labels keep whole seconds."""
@@ -57,7 +61,10 @@ def last_rollout(service: Service, target: SecretTarget) -> tuple[SecretVersion 
 
 
 def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
-    """Return the hand-made Docker secrets; an adopted one with an alias's name is left out."""
+    """Return the ids of the hand-made Docker secrets, by each secret name that they may stand for.
+
+    Docker secrets that a bridge manages, or that serve as an alias, are left out.
+    """
     return grouped(
         (name, secret.id)
         for secret in swarm.secrets
@@ -80,7 +87,10 @@ def latest_retired_use(
 def _retirement_times(
     service: Service, target: SecretTarget, hand_made: HandMadeIdsByName
 ) -> dict[str, float]:
-    """Return when each Docker secret that is retired for a service was retired, by its id."""
+    """Return when each Docker secret that a service should no longer use was retired, by id.
+
+    This covers the secret's retired versions, and hand-made secrets that a good version replaced.
+    """
     last_rolled_to, _ = last_rollout(service, target)
     retired = {}
     for version in target.all_versions:
@@ -100,7 +110,7 @@ def _retirement_times(
 
 
 def is_retired(version: SecretVersion, target: SecretTarget) -> bool:
-    """Return whether services have left a version for good, so that its value may be revoked."""
+    """Return whether a version is out of use for ever, so that its value may have been revoked."""
     return _retired_since(version, target) is not None
 
 

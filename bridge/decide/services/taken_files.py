@@ -12,7 +12,7 @@ from bridge.model.swarm.view import SwarmView
 def has_lost_a_file(
     service: Service, files: ServiceFiles, target: SecretTarget, swarm: SwarmView
 ) -> bool:
-    """Return whether a service lacks a configured file that it has had."""
+    """Return whether a service lacks a configured file of a secret that it had before."""
     if service.update in ROLLED_BACK:
         return False
     if files.references:
@@ -53,10 +53,10 @@ def _has_lost_one_of_several(
 
 
 def seems_redeployed_with_same_files(service: Service) -> bool:
-    """Return whether a service's latest write may be a deploy that named all its Docker secrets.
+    """Return whether a service's latest write may be a deploy that kept all its Docker secrets.
 
-    That write was not the bridge's, which changes a reference or sets ``woken`` (I3). But the swarm
-    does not tell a deploy from ``docker service update --image``.
+    The bridge's own writes do not count: they change a reference or set ``woken`` (I3). The answer
+    is a guess, since a deploy looks the same as ``docker service update --image``.
     """
     if service.torn or service.update in ROLLED_BACK:
         return False

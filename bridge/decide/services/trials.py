@@ -1,7 +1,11 @@
 """Adds up the time for which a service ran on a version, across rollouts that deploys cut short.
 
-If deploys come more often than a bake lasts, no single rollout can finish it. The proof is one
-task's life, and never adds up. Deploys stop cutting it short only once the alias has the version.
+Say that a pipeline deploys `api` every 20 s, and the bake takes 30 s. Each deploy returns `api` to
+the alias, which still has the former version, so no single rollout can finish the bake. The bridge
+therefore adds up the time of all those rollouts.
+
+The proof is one task's uptime, and never adds up. Deploys stop interrupting the proof only once the
+alias has the new version.
 """
 
 from __future__ import annotations
@@ -18,14 +22,17 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 
 _MAX_INTERRUPTIONS = 2
-"""Deploys that may cut a proof short before the alias is switched without it."""
+"""The number of deploys that may interrupt a proof before the alias is switched without one."""
 
 _SLOW_START_SECONDS = 90.0
-"""Seconds of vain starts which show that a task needs longer than the deploys leave it."""
+"""Total seconds in the state ``starting`` which show that deploys leave tasks no time to start."""
 
 
 def alias_trials_of(context: Context) -> dict[tuple[str, str], AliasTrial]:
-    """Return ``Memory.trials`` as of now."""
+    """Return how long each service has run on each new version of a secret with an alias.
+
+    The keys are pairs of service id and version id. The result is the next ``Memory.trials``.
+    """
     swarm, before = context.swarm, context.memory.trials
     keys = dict.fromkeys(before)
     for service_id, versions in swarm.rolling_versions_by_service.items():
@@ -73,7 +80,10 @@ def _advance_trial(
 
 
 def alias_trial_of(service: Service, version: SecretVersion, context: Context) -> AliasTrial:
-    """Return the time that counts for a version on a service: zero if a task exited on it."""
+    """Return how long a service has run on a version, across rollouts that deploys interrupted.
+
+    The times are 0 if a task has exited on the version, other than by a worker's regular exit.
+    """
     trial = context.memory.trials.get((service.id, version.id))
     if trial is None or irregular_exits(service, version, context):
         return AliasTrial(looked=context.now)
@@ -81,7 +91,7 @@ def alias_trial_of(service: Service, version: SecretVersion, context: Context) -
 
 
 def has_baked_between_deploys(service: Service, version: SecretVersion, context: Context) -> bool:
-    """Return whether a service has run on a version for long enough, if all its tries are added."""
+    """Return whether a service's time on a version, summed over its rollouts, makes a bake."""
     trial = alias_trial_of(service, version, context)
     return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
 
@@ -129,7 +139,7 @@ def _is_interrupted_repeatedly(service: Service, version: SecretVersion, context
 
 
 def irregular_exits(service: Service, version: SecretVersion, context: Context) -> list[Task]:
-    """Return ``tasks_exited_on`` without the regular exits of a worker."""
+    """Return the tasks that exited by themselves on a version, except a worker's regular exits."""
     exited = tasks_exited_on(service, version, context.swarm)
     return worker_exits_of(service, context).without_regular(exited)
 

@@ -17,7 +17,7 @@ from bridge.model.swarm.view import SwarmView
 def exits_excused_by_guess(
     service: Service, swarm: SwarmView, having: Collection[str] = ()
 ) -> list[CleanRun]:
-    """Return the exits with 0 that only a guess keeps from counting as failures.
+    """Return the exits with 0 that count as no failures only because a worker is guessed.
 
     Args:
         having: Ids of the versions that a task must have had.
@@ -33,7 +33,7 @@ def exits_excused_by_guess(
     for slot in history.runs_by_slot():
         runs = [run for run in slot if run.task.secret_ids.issuperset(having)]
         if not is_timer_like(service):
-            # the others have stayed up
+            # A longer run counts as having stayed up.
             runs = [run for run in runs if run.seconds < RECENT_FAILURE_SECONDS]
         # One exit of a server is no loop: somebody may have stopped its container.
         if len(runs) > 1 or (runs and seems_a_worker(service, swarm)):
@@ -56,7 +56,8 @@ def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
 def withholds_success(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a version's label ``unconfirmed`` must keep `wait` from succeeding.
 
-    It need not if the version is proved and replaces none, and the services that exited are gone.
+    The label is ignored only if the version is proved, there is no older version, and none of the
+    services in the label still uses the version.
     """
     if version.unconfirmed is None:
         return False
@@ -68,7 +69,7 @@ def withholds_success(version: SecretVersion, swarm: SwarmView) -> bool:
 
 
 def steps_to_declare_kind(name: str) -> Steps:
-    """Return the lines of the configuration that settle a service's kind."""
+    """Return the advice to declare a service as a worker or a server in the configuration."""
     # In a secret's `services`, the entry would also mount the file against a deploy.
     return (
         Step(

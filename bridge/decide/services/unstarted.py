@@ -47,7 +47,7 @@ _MISSING_IMAGE_PATTERN = re.compile(
 """Older engines report only that the image is missing, Engine 29 why the pull failed."""
 
 EXIT_WITHIN_MONITOR_MESSAGE = "a task exited with 0, as a worker does, but within `monitor`"
-"""Stands for the error of a worker that Swarm rolls back on any version."""
+"""The message shown instead of a task error when Swarm rolls a worker back for exiting with 0."""
 
 STEPS_AFTER_SHORT_RUN = (
     Step("make `update_config.monitor` shorter than a run"),
@@ -83,7 +83,7 @@ class StartObstacle:
 
     Attributes:
         up: The number of the service's tasks that still run, on any version.
-        short_run: See ``Blocked``.
+        short_run: Whether Swarm rolled back because a worker finished its run within ``monitor``.
     """
 
     reason: Reason
@@ -102,7 +102,7 @@ class StartObstacle:
 def start_obstacle_of(
     service: Service, observed: ServiceObservation, blocked: bool, failure: str
 ) -> StartObstacle | None:
-    """Return why no process of a rollout starts; None if one did, or while one still may.
+    """Return why no task of a rollout can start; None if a task has started, or still may.
 
     Args:
         blocked: Whether the rollout was already found to be blocked.
@@ -137,10 +137,10 @@ def start_obstacle_of(
 def _may_yet_start(
     service: Service, observed: ServiceObservation, blocked: bool, failure: str
 ) -> bool:
-    """Return whether Swarm still has time to replace refused tasks, or to place pending ones."""
+    """Return whether Swarm still has time to replace tasks that failed to start, or place any."""
     starts = observed.progress.starts
     if not starts.with_start_error:
-        # Without an error, only a task that waited until the timeout counts as hindered.
+        # Without an error, only a task that waited until the timeout counts as unable to start.
         timed_out = failure and any(task.unstarted for task in starts.tasks)
         return bool(starts.starting) or not timed_out
     if failure:
@@ -152,7 +152,7 @@ def _may_yet_start(
 
 
 def block_reason(error: str) -> Reason:
-    """Return the reason for the error of a task that did not start."""
+    """Return the ``Reason`` that fits the error of a task that did not start."""
     if error.startswith("no suitable node") or any(
         phrase in error for phrase in _STEPS_BY_SCHEDULER_ERROR
     ):
@@ -165,14 +165,14 @@ def block_reason(error: str) -> Reason:
 def steps_for_blocked_rollout(
     service: Service, versions: Iterable[SecretVersion], message: str
 ) -> Steps:
-    """Return the steps for a service's blocked rollout; none if the usual ones fit."""
+    """Return the advice for a service's blocked rollout; empty if the usual advice fits."""
     if any(version.is_blocked_by_short_run(service.id) for version in versions):
         return STEPS_AFTER_SHORT_RUN
     return steps_for_error(service, message)
 
 
 def steps_for_error(service: Service, error: str) -> Steps:
-    """Return the steps for a text that quotes a task's error; none if the usual ones fit."""
+    """Return the advice for a message that quotes an error of Swarm's scheduler; else empty."""
     for phrase, steps in _STEPS_BY_SCHEDULER_ERROR.items():
         if phrase in error:
             helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
@@ -181,7 +181,10 @@ def steps_for_error(service: Service, error: str) -> Steps:
 
 
 def _steps_for_abandoned_task(service: Service) -> Steps:
-    """After a write that starts no task, such as an unchanged deploy, Swarm places none."""
+    """Return the advice to force an update if Swarm no longer tries to place a task; else empty.
+
+    Swarm stops trying after a write that starts no task, such as an unchanged deploy.
+    """
     was_rewritten = service.update is None and service.previous == service.secret_ids
     if not was_rewritten or service.last_write_scaled or service.kind != ServiceMode.REPLICATED:
         return ()

@@ -1,7 +1,11 @@
 """Guesses from the lengths of its runs whether a service without a ``kind`` is a worker.
 
-The guess applies without ``guess_workers: false``, and to services with a health check or a port.
-``model/swarm/presumed_kind.py`` has the rule for all others.
+Say that the tasks of `mailer` exit with 0 about every minute, and Swarm restarts them. Without a
+health check or a port, `mailer` is taken for a worker. A service that has a port, and whose tasks
+exit after two seconds, is taken for a server in a crash loop.
+
+With ``guess_workers: false``, the guess applies only to services with a health check or a port.
+``model/swarm/presumed_kind.py`` has the rule for the others.
 """
 
 from __future__ import annotations
@@ -17,7 +21,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import UPTIME
 
 IMMEDIATE_EXIT_SECONDS = 5.0
-"""Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
+"""Seconds up to which a run may just be a task that started and exited at once."""
 
 RESTART_TOLERANCE = 10.0
 """Seconds on top of the restart delay within which a worker's next task must run."""
@@ -26,13 +30,13 @@ MIN_TIMER_RESTART_DELAY = 10.0
 """The shortest restart delay, in seconds, that makes a service look like a timer."""
 
 _SERVER_UPTIME_FACTOR = 1.25
-"""The multiple of a service's runs by which an earlier uptime shows that they are new."""
+"""An uptime must exceed a service's repeated runs by this factor to show that it is a server."""
 
 _MIN_SERVER_UPTIME = 30.0
-"""Seconds up to which no task counts as having stayed up."""
+"""Seconds that an uptime must exceed to show that a service is a server."""
 
 UNFINISHED_RUN_CAP = 2 * IMMEDIATE_EXIT_SECONDS
-"""The most seconds that count of a run which has not finished; later ones may be much shorter."""
+"""The most seconds of an unfinished run that count as the usual run; later runs may be shorter."""
 
 
 def guess_usual_run_seconds(
@@ -42,11 +46,11 @@ def guess_usual_run_seconds(
     runs: Sequence[CleanRun] | None,
     up_for: float,
 ) -> float:
-    """Return the usual run of a service that seems to be a worker; 0 if it seems to be a server.
+    """Return the seconds of a service's usual run if it seems to be a worker; 0 for a server.
 
     Args:
-        usual: The usual run that it would have as a worker; 0 if no task has exited.
-        runs: The runs that this was measured from; None if it is only the recorded one.
+        usual: The usual run that the service would have as a worker; 0 if no task has exited.
+        runs: The runs that ``usual`` was measured from; None if it comes from a rollout record.
         up_for: The seconds for which its oldest task has been up.
     """
     service = history.service
@@ -71,7 +75,10 @@ def guess_usual_run_seconds(
 
 
 def _may_be_a_stopped_server(history: TaskHistory) -> bool:
-    """Return whether a timer's only exits have ended long lives, as a server's may."""
+    """Return whether a service with a timer's spec may be a server that somebody stopped.
+
+    That is so if tasks have exited with 0, but in each slot only once and after a long run.
+    """
     service, runs_by_slot = history.service, history.runs_by_slot()
     has_exited = any(runs_by_slot)
     return (
@@ -80,7 +87,11 @@ def _may_be_a_stopped_server(history: TaskHistory) -> bool:
 
 
 def without_single_long_run(service: Service, runs: Sequence[CleanRun]) -> Sequence[CleanRun]:
-    """Return a slot's runs without a single long life, which may be that of a stopped server."""
+    """Return a slot's runs, without its long run if it has exactly one.
+
+    That run may be the uptime of a server that somebody stopped. A service with a ``kind`` keeps
+    all its runs.
+    """
     if service.configured_kind is not None:
         return runs
     short = [
@@ -90,7 +101,7 @@ def without_single_long_run(service: Service, runs: Sequence[CleanRun]) -> Seque
 
 
 def runs_look_like_worker(service: Service, runs_by_slot: Sequence[Sequence[CleanRun]]) -> bool:
-    """Return whether runs look like a worker's, although nothing is there to compare them with."""
+    """Return whether a service's spec and runs alone suggest a worker, without a rollout record."""
     if service.looks_like_server or not any(runs_by_slot):
         return False
     if is_timer_like(service):
@@ -106,14 +117,14 @@ def is_timer_like(service: Service) -> bool:
 
 
 def has_long_restart_delay(service: Service) -> bool:
-    """Return whether a spec has a long restart delay."""
+    """Return whether a service's restart delay is at least ``MIN_TIMER_RESTART_DELAY``."""
     return service.restart_delay >= MIN_TIMER_RESTART_DELAY
 
 
 def _has_outlasted_earlier_runs(
     service: Service, runs: Sequence[CleanRun], recorded: float, up_for: float
 ) -> bool:
-    """Return whether the present run is so long that the exits before it were a server's."""
+    """Return whether a task has been up so much longer than earlier runs that it is a server."""
     longest = max((run.seconds for run in runs), default=recorded)
     if up_for <= 2 * max(longest, IMMEDIATE_EXIT_SECONDS):
         return False
@@ -124,7 +135,10 @@ def _has_outlasted_earlier_runs(
 
 
 def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) -> bool:
-    """Return whether a service stayed up before, and has runs only through some failure."""
+    """Return whether a service seems to be a server whose exits with 0 are failures.
+
+    The evidence is a task that stayed up clearly longer than the runs that repeat.
+    """
     service = history.service
     longest, repeated = _longest_and_repeated_run(history)
     if not longest:
@@ -134,18 +148,19 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
     if service.looks_like_server:
         return max(uptime, longest, up_for) > clearly_longer
 
-    # Without a sign in the spec, it may be a worker whose runs vary with its load.
+    # Without a health check or a port, it may be a worker whose runs vary with its load.
     if not repeated:
         return False
     if uptime > clearly_longer:
-        return True  # a loop does not become regular by lasting; `kind` settles it
+        return True  # a long crash loop makes no worker; only `kind` can overrule this
     return longest > clearly_longer and up_for > RECENT_FAILURE_SECONDS
 
 
 def _longest_and_repeated_run(history: TaskHistory) -> tuple[float, float]:
-    """Return the seconds of the longest run, and the most that two runs of one slot have lasted.
+    """Return the seconds of the longest run, and of the longest second-longest run of a slot.
 
-    The former may be a server's uptime, which its first failure has ended.
+    The longest run may be a server's uptime until its first failure. The second value is a length
+    that two runs of one slot have reached.
     """
     longest = repeated = 0.0
     for runs in filter(None, history.runs_by_slot()):
@@ -156,7 +171,7 @@ def _longest_and_repeated_run(history: TaskHistory) -> tuple[float, float]:
 
 
 def longest_known_uptime(service: Service, context: Context) -> int:
-    """Return the most seconds that a task is known to have stayed up, for a new rollout record."""
+    """Return the most seconds that any task of a service is known to have stayed up."""
     history = context.swarm.history_of(service)
     lives = finished_task_lifetimes(history)
     lives += [context.now - task.seen for task in history.tasks if task.running and task.created]

@@ -3,8 +3,12 @@
 A *worker* exits with 0 by design, and Swarm restarts it; a *timer* is a worker with a long restart
 delay. Exit code 0 is weak evidence, since a server has it too when the engine stops it for being
 unhealthy. So a worker's runs are compared with the *usual run*: the shortest one on the former
-version. Rollout records store it, since Swarm keeps few tasks. One short run of a timer is regular:
-the extra one that a rollout starts may have little to do, and the next one is far off.
+version. Rollout records store the usual run, since Swarm keeps few tasks.
+
+Say that the runs of `mailer` took 60 s on `db_v1`. On `db_v2`, an exit with 0 after 50 s is
+*regular*, but an exit after 2 s is not: the task may have failed to log in. One short run of a
+timer is regular, since the extra run that a rollout starts may have little to do, and the next run
+is far off.
 
 A service without a ``kind`` is rolled as a worker if ``worker_guess.py`` says so, or if it is of
 unknown kind by ``model/swarm/presumed_kind.py``.
@@ -46,16 +50,16 @@ MIN_SHARE_OF_USUAL_RUN = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
 
 _MIN_SHARE_FOR_IMMEDIATE_EXIT = 0.4
-"""That share for a task which exits at once, as one does that cannot log in.
+"""The share of the usual run that a task must last if it exits within ``IMMEDIATE_EXIT_SECONDS``.
 
-The limit is ``IMMEDIATE_EXIT_SECONDS``.
+This share is higher, since a task that cannot log in exits just as quickly.
 """
 
 _OUTLAST_FACTOR = 2
-"""The multiple of the longest known run after which a run is not expected to end any more."""
+"""A run that lasts this many times the longest known run proves a version without ending."""
 
 _RUNS_TO_OVERRIDE_RECORD = 3
-"""The number of runs that outweigh a shorter one on an earlier version."""
+"""The number of runs needed to replace a recorded usual run with a longer one."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -66,10 +70,10 @@ class WorkerExits:
         usual: The usual run in seconds; 0 if none was seen, or the service is no worker.
         regular: Ids of the tasks that exited regularly, with no other kind of exit in their slot
             since.
-        resting: Ids of those whose successor is about to run. They stand in for it. A successor
-            with other secrets stands for itself.
+        resting: Ids of the tasks that count as up while their slot waits for its next run. That is
+            the task that exited, or its waiting successor if that has other secrets.
         early: Whether a slot has exited too soon twice on the present spec, and none regularly.
-        until: When the first of the resting tasks stops standing in; None without one.
+        until: When the first of the resting tasks stops counting as up; None without one.
         exited: Ids of all tasks of a worker that exited with 0, after however short a run.
     """
 
@@ -124,7 +128,7 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
 
 
 def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
-    """Return whether advice should take a service for a worker, even before its first rollout."""
+    """Return whether a service is known or guessed to be a worker, even before any rollout."""
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     if _is_worker(service, swarm.latest_record(service), runs_by_slot):
         return True
@@ -150,7 +154,7 @@ def _is_worker(
 
 
 def longest_run_seconds(service: Service, swarm: SwarmView) -> float:
-    """Return the whole seconds of the longest run that is known of a worker; 0 if none is."""
+    """Return the length of a worker's longest known run, in whole seconds; 0 if none is known."""
     record = swarm.latest_record(service)
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     runs = [run for runs in runs_by_slot for run in without_single_long_run(service, runs)]
@@ -166,8 +170,9 @@ def run_seconds_needed_for_proof(
 ) -> float:
     """Return the seconds that a worker's present run must last to prove some versions.
 
-    A run may fail at its very end, as an upload does. So it proves them by ending well, or by
-    lasting far longer than any before. The result is 0 for a server, and once a run has ended well.
+    A run may fail at its very end, as an upload does. So a run proves the versions by a regular
+    exit, or by lasting far longer than any run before. The result is 0 for a server and after a
+    regular exit, and infinite while no task runs on the versions.
     """
     swarm, timeout = context.swarm, context.rollout.timeout
     history = swarm.history_of(service)
@@ -185,9 +190,9 @@ def run_seconds_needed_for_proof(
 
 
 def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: float) -> float:
-    """Return the seconds after which a run that has not ended is a proof all the same."""
+    """Return the seconds after which a worker's run proves a version, although it has not ended."""
     if not has_long_restart_delay(service) and longest > timeout:
-        return 0.0  # one that is always up, and exits only now and then, is as good as a server
+        return 0.0  # a worker that is nearly always up is treated as a server
     if service.presumed_kind and service.restart_delay < RECENT_FAILURE_SECONDS:
         # a task that lasts so long makes it a server
         return min(_OUTLAST_FACTOR * longest, RECENT_FAILURE_SECONDS)
@@ -207,7 +212,10 @@ def _run_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmVie
 
 
 def shortest_regular_run(usual: float) -> float:
-    """Return the seconds below which a run is far shorter than the usual one; 0 if none is."""
+    """Return the fewest seconds that a run must last for its exit to count as regular.
+
+    The result is 0 if the usual run is itself too short to tell from an immediate exit.
+    """
     if usual <= IMMEDIATE_EXIT_SECONDS:
         return 0.0
     return max(
@@ -221,7 +229,7 @@ def _is_long_enough(run: CleanRun, usual: float) -> bool:
 
 
 def _regular_exits(slot: Slot, runs: Iterable[CleanRun], usual: float) -> list[str]:
-    """Return the ids of a slot's latest tasks, as far back as they all ran for long enough."""
+    """Return the ids of a slot's regularly exited tasks since its last failure or short run."""
     long_enough = {run.task.id for run in runs if _is_long_enough(run, usual)}
     regular = []
     for task, outcome in zip(reversed(slot.tasks), reversed(slot.outcomes), strict=True):
@@ -249,10 +257,10 @@ def _runs_on_current_spec(service: Service, runs: Iterable[CleanRun]) -> list[Cl
 
 
 def _must_be_seen_running(service: Service, record: RollRecord | None, swarm: SwarmView) -> bool:
-    """Return whether a run counts only if it was seen running.
+    """Return whether an exited task counts as up only if the bridge had seen it running.
 
-    A task that the engine stops for never becoming healthy exits with 0 too. But the runs of a
-    timer, and very short ones, are easily missed.
+    A task that the engine stops for never becoming healthy exits with 0 too. Timers and very short
+    runs are exempt, since the bridge easily misses their runs.
     """
     if is_timer_like(service) or (record and 0 < record.run <= IMMEDIATE_EXIT_SECONDS):
         return False
@@ -270,7 +278,11 @@ def _must_be_seen_running(service: Service, record: RollRecord | None, swarm: Sw
 def _task_between_runs(
     service: Service, slot: Slot, regular: Collection[str], now: float
 ) -> dict[str, float]:
-    """Return the task that stands in for its successor, with the time until which it does."""
+    """Return the task that counts as up while a slot waits for a worker's next run.
+
+    The result maps that task's id to the time until which it counts. It is empty if a task runs, or
+    if none counts as up.
+    """
     tasks = [task for task in slot.tasks if not task.lost]
     if not tasks or any(task.running for task in tasks):
         return {}
@@ -302,8 +314,8 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
     """Return the usual run for a new rollout record, in seconds; 0 if the service is no worker.
 
     Args:
-        measure: Whether the present tasks show how the service should behave. Otherwise, and if
-            none of them has exited yet, the latest record's run still applies.
+        measure: Whether to measure the present tasks, because they show normal behaviour. If not,
+            or if none of them has exited yet, the usual run in the latest record still applies.
     """
     swarm = context.swarm
     if service.runs_to_completion or service.configured_kind == ServiceKind.SERVER:
@@ -331,9 +343,11 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
 
 
 def uptime_to_store(service: Service, context: Context) -> int | None:
-    """Return the uptime of a server whose tasks begin to exit with 0; None if it is no news.
+    """Return the uptime to store in a label when a server's tasks begin to exit with 0.
 
-    An outage soon leaves only health stops in Swarm's history, which look like a worker's runs.
+    During an outage, Swarm's history soon has only tasks that were stopped as unhealthy, which look
+    like a worker's runs. The label shows that the service is a server. The result is None unless
+    the uptime is long, and more than twice the stored one.
     """
     if (
         service.configured_kind is not None
@@ -352,7 +366,10 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
 
 
 def _measured_run_seconds(service: Service, runs: Sequence[CleanRun], recorded: float) -> float:
-    """Return the shortest of some runs, or else the recorded one."""
+    """Return the seconds of the shortest run, or the recorded usual run if there are no runs.
+
+    A shorter recorded run also wins for a timer, and while there are few runs.
+    """
     usual = _shortest_run_seconds(runs) if runs else recorded
     if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or is_timer_like(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
@@ -361,7 +378,11 @@ def _measured_run_seconds(service: Service, runs: Sequence[CleanRun], recorded: 
 
 
 def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[CleanRun]:
-    """Return the runs that no failing version explains."""
+    """Return the runs that a faulty version cannot have caused.
+
+    Runs on a version that is quarantined or being rolled out are left out. So are immediate exits,
+    except a timer's, and all runs of a service with a health check or a port.
+    """
     service = history.service
     if service.looks_like_server:
         return []  # the engine may have stopped its tasks for being unhealthy
