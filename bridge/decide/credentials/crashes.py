@@ -65,9 +65,10 @@ def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
 
 
 def _awaits_replacement(service: Service, context: Context) -> bool:
-    """Return whether a service has a lost credential, and no replacement has been quarantined.
+    """Return whether a service has a lost credential whose replacement may still work.
 
-    A lease that only one lookup has missed counts as lost here.
+    That is so unless the newest version of that secret is quarantined. A lease that only one lookup
+    has missed counts as lost here.
     """
     swarm = context.swarm
     for secret_id in service.secret_ids:

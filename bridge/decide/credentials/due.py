@@ -43,7 +43,7 @@ class RotationSchedule:
     """The schedule of a secret's next generation.
 
     Attributes:
-        at: When the next generation is due, in seconds since the epoch; None if it never is.
+        at: When the next generation is due, in seconds since the epoch; None if no rule applies.
         open: Whether the previous rotation is unfinished, so that the next one must wait.
         forced_at: The time from which it is issued despite windows and an unfinished rotation,
             since the credential in use expires soon.
@@ -179,8 +179,8 @@ def _requests_count_from(version: SecretVersion) -> float:
     """Return the time after which a write to ``rotate_on`` requests a successor to this version.
 
     The time is on Vault's clock. A static password may be much older than its Docker secret, so a
-    label names the last request that the password answers. Without that label, the creation time of
-    a much younger Docker secret counts.
+    label names the last request that the password answers. Without that label, if the Docker secret
+    is much younger than its password, the engine's creation time of the Docker secret counts.
     """
     created = parse_nanoseconds(version.identity.created) / 1e9
     if version.identity.source.ending != InvalidatedBy.ROTATION:
@@ -241,7 +241,7 @@ def _is_rotation_unfinished(
         # Services that crash after their bake may go on until the next generation comes, so they
         # must not delay it. They only keep the former generation from being revoked.
         if is_stalled_by_crashes(newest, former, swarm, context.now):
-            # A static pair would quarantine this password, although another may be at fault.
+            # A static pair would quarantine this password, but another secret may be at fault.
             return not has_third_user and _service_has_other_dead_credential(newest, context)
         # Services without tasks prove nothing, and may stay so for ever: the rotation then finishes
         # when the former generation is retired.

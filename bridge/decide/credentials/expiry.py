@@ -178,9 +178,10 @@ def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float |
 def services_at_risk_in_outage(
     deadlines: Iterable[CredentialDeadline], alarms: Mapping[str, Hold], context: Context
 ) -> Iterator[tuple[str, Reason]]:
-    """Yield the name of each service whose credential may expire while Vault is unavailable.
+    """Yield the name of each service whose credential may have expired in an outage of Vault.
 
-    Each name comes with the reason why Vault is unavailable.
+    That is so once the outage has raised the secret's expiry alarm, or, for a command, once the
+    leader reports the outage. Each name comes with the reason why Vault is unavailable.
     """
     for deadline in deadlines:
         alarm = alarms.get(deadline.secret)

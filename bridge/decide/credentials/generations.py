@@ -257,7 +257,7 @@ def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> b
 
 
 def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict[str, str]:
-    """Return a message for each generation that is invalid or about to expire, by version id.
+    """Return a message for each retiring, invalid or soon expiring generation, by version id.
 
     Services must leave these generations despite windows and limits.
     """

@@ -183,11 +183,11 @@ def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
 
 
 def _credential_in_use(generations: Sequence[Generation], context: Context) -> Leased | None:
-    """Return the credential that services rely on, whose static role must not be rotated next.
+    """Return the credential that services rely on, so that a static pair rotates its other role.
 
-    That is the newest valid generation that is not abandoned. Without one, it is a failed or
-    retiring generation that a service's spec still has. While a service is locked out, a generation
-    in a spec is preferred to one that no service has.
+    That is the newest valid generation that has not failed and is not both quarantined and unused.
+    Without one, it is a failed or retiring generation that a service's spec still has, or None.
+    While a service is locked out, a generation in a spec is preferred to one that no service has.
     """
     live = [g.mirror for g in generations if g.live]
     kept = [version for version in live if not _is_abandoned(version, context)]

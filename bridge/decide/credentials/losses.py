@@ -63,7 +63,7 @@ def hold_after_repeated_loss(
 
 
 def repeated_losses_notice(generations: Sequence[Generation], context: Context) -> Hold | None:
-    """Return a notice if a secret has lost several credentials within the last hour; else None.
+    """Return a notice if a secret has lost three or more credentials in the last hour, or None.
 
     Losses that come minutes apart are replaced at once, so no hold would ever report them.
     """

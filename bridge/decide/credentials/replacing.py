@@ -207,11 +207,11 @@ def _decide_successor(
 
 
 def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
-    """Return whether a request to replace a leaked credential has waited too long for a proof.
+    """Return whether the newest generation may have leaked, and its proof is taking too long.
 
-    The request is a ``rotate`` that revokes at once. It has waited too long if the newest
-    generation is not yet good at the age of ``rollout.timeout``, and a slow health check makes one
-    of its services need longer than that.
+    A pending ``rotate`` that revokes at once suggests a leak. The proof takes too long if the
+    generation is not yet good at the age of ``rollout.timeout``, and the bake and proof of one of
+    its services need longer than that timeout.
     """
     request, settings = (
         context.swarm.pending_request(RequestCommand.ROTATE, newest.secret),
@@ -279,6 +279,7 @@ def _decide_by_schedule(
     """Decide whether a due or requested rotation starts now.
 
     A closed window or an unfinished rotation delays it, unless the credential in use expires soon.
+    An operator's approval overrides only the window.
     """
     wanted = request_reason is not None or due.is_due(context.now)
     opening = due.window_hold_until(context.rollout.windows, context.now)
@@ -438,7 +439,8 @@ def _decide_retry(
     """Decide when to issue the next credential after a failed one.
 
     The result is None if somebody has requested a rotation and no service is locked out. The rules
-    for ordinary rotations then apply.
+    for ordinary rotations then apply. Without a lockout, a write to ``rotate_on`` counts as a
+    request only once the previous rotation has finished.
     """
     newest = generations[0].mirror
     request_reason = _request_reason(newest, context.swarm)
@@ -588,8 +590,8 @@ def _replace_unusable_credential(
 ) -> tuple[Reason, str] | Hold:
     """Return the reason for replacing a generation that services cannot use any more.
 
-    If a service of the generation is missing, the result is a hold until another read confirms
-    that. An operator's request does not wait.
+    If the generation's labels name a service that this read of the swarm lacks, the result is a
+    hold until another read confirms the removal. An operator's request does not wait.
     """
     why = "services cannot use the former credential"
     if request_reason:
@@ -661,9 +663,9 @@ def _with_new_generation(
 def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> bool:
     """Return whether services must return to a static pair's former password before a rotation.
 
-    That is so if they crash on the newest password, and the former one is good and not about to
-    expire. The good password then stays valid (I4), and the failing role becomes free for the
-    rotation.
+    That is so if they crash on the newest password before it is good, no held job has it, and the
+    former password is good and not about to expire. The good password then stays valid (I4), and
+    the failing role becomes free for the rotation.
     """
     newest, former = usable[0].mirror, usable[1:]
     if newest.is_rollout_complete:

@@ -202,9 +202,9 @@ def _is_obsolete_of_former_source(
 def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
     """Return whether services may be rolled back to a generation if a newer one fails.
 
-    A generation that was never used is no rollback target. Nor is a suspect, since only the newest
-    generation gets a second try. If an operator has rolled back several generations before they
-    were good, only the newest of them counts, since ``resume`` leads there.
+    A good generation always qualifies. Of the others, one that was never used does not. Nor does a
+    suspect, since only the newest generation gets a second try. If an operator has rolled back
+    several of them, only the newest qualifies, since ``resume`` leads there.
     """
     if version.is_rollout_complete:
         return True
@@ -295,9 +295,9 @@ def plan_retirement(
 ) -> NextStep:
     """Return the step that marks a generation as retiring, and shortens or revokes its lease.
 
-    A retiring generation is never renewed again. If another version shares the credential, the
-    generation is only marked as ended. ``absent`` has the ids of the tasks on down nodes that no
-    longer count as users.
+    A retiring generation is never renewed again. A credential without a renewable lease only gets
+    the mark here. If another version shares the credential, the generation is only marked as ended.
+    ``absent`` has the ids of the tasks on down nodes that no longer count as users.
     """
     version = generation.mirror
     if context.swarm.is_credential_shared(version.id):
@@ -368,7 +368,7 @@ def step_for_retiring(
     Args:
         absent: Ids of the tasks on down nodes that no longer count as users.
         frozen: Whether revocations are suspended.
-        revoke: Whether the bridge revokes the credential; if not, it only waits for the expiry.
+        revoke: Whether the bridge revokes the credential, instead of waiting for its expiry.
     """
     version, lease = generation.mirror, generation.lease
     if generation.unknown:
@@ -526,10 +526,10 @@ def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) ->
 
 
 def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> NextStep:
-    """Return the next step for a lease that is gone: revoke its token, then mark it as ended.
+    """Return the next step for a generation whose credential is gone in Vault.
 
-    With ``ends`` false, neither is done yet. An expired lease that Vault fails to revoke is
-    reported instead.
+    The bridge revokes the custody token, and then marks the generation as ended. With ``ends``
+    false, neither is done yet. An expired lease that Vault fails to revoke is reported instead.
     """
     version = generation.mirror
     if generation.lease and _is_revocation_stuck(generation.lease, now):

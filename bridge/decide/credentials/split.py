@@ -17,7 +17,7 @@ from bridge.model.swarm.view import grouped
 
 
 def split_credential_holds(desired: Desired) -> Iterator[Hold]:
-    """Yield a hold for each secret that takes only a part of a credential, and another the rest.
+    """Yield a hold for each secret that leaves a part of its credential to another secret.
 
     The hold is only reported: a wrong guess must stop no renewal.
     """

@@ -392,9 +392,9 @@ def _hand_made_ids(
 ) -> frozenset[str] | Hold:
     """Return the ids of a service's hand-made Docker secrets that the bridge's file replaces.
 
-    The result is a hold if several could be meant, or if the Docker secret belongs to another
-    bridge. A Docker secret with a bridge's labels is left alone whatever its name, unless its
-    secret has left this bridge's configuration.
+    A Docker secret with a bridge's labels is left alone whatever its name, unless its secret has
+    left this bridge's configuration. If no entry has a target, the result may be a hold: several
+    Docker secrets could be meant, or all with a fitting name belong to a bridge.
 
     Args:
         names: The file's own name, then its former ones.

@@ -278,7 +278,10 @@ VANISHING_TASKS_MESSAGE = (
 )
 
 MAX_OBSERVATION_GAP = 10.0
-"""The most seconds that are counted between two observations; no bridge watched a longer gap."""
+"""The most seconds that count as observed between two observations of a service.
+
+A longer gap means that no bridge was watching.
+"""
 
 
 def advance_task_observations(

@@ -110,7 +110,7 @@ def _retirement_times(
 
 
 def is_retired(version: SecretVersion, target: SecretTarget) -> bool:
-    """Return whether a version is out of use for ever, so that its value may have been revoked."""
+    """Return whether no service should get a version again, since its value may be revoked."""
     return _retired_since(version, target) is not None
 
 

@@ -22,7 +22,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 
 _MAX_INTERRUPTIONS = 2
-"""The number of deploys that may interrupt a proof before the alias is switched without one."""
+"""Once deploys have interrupted a proof this often, the alias may be switched without a proof."""
 
 _SLOW_START_SECONDS = 90.0
 """Total seconds in the state ``starting`` which show that deploys leave tasks no time to start."""
@@ -91,7 +91,10 @@ def alias_trial_of(service: Service, version: SecretVersion, context: Context) -
 
 
 def has_baked_between_deploys(service: Service, version: SecretVersion, context: Context) -> bool:
-    """Return whether a service's time on a version, summed over its rollouts, makes a bake."""
+    """Return whether a service's time on a version, summed over its rollouts, makes a bake.
+
+    The sum must reach both ``rollout.bake`` and the service's ``monitor``.
+    """
     trial = alias_trial_of(service, version, context)
     return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
 

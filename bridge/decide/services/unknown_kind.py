@@ -17,7 +17,7 @@ from bridge.model.swarm.view import SwarmView
 def exits_excused_by_guess(
     service: Service, swarm: SwarmView, having: Collection[str] = ()
 ) -> list[CleanRun]:
-    """Return the exits with 0 that count as no failures only because a worker is guessed.
+    """Return the exits with 0 that are excused only by the guess that the service is a worker.
 
     Args:
         having: Ids of the versions that a task must have had.

@@ -137,7 +137,7 @@ def start_obstacle_of(
 def _may_yet_start(
     service: Service, observed: ServiceObservation, blocked: bool, failure: str
 ) -> bool:
-    """Return whether Swarm still has time to replace tasks that failed to start, or place any."""
+    """Return whether Swarm still has time to retry failed starts, or to place pending tasks."""
     starts = observed.progress.starts
     if not starts.with_start_error:
         # Without an error, only a task that waited until the timeout counts as unable to start.

@@ -124,7 +124,7 @@ def has_long_restart_delay(service: Service) -> bool:
 def _has_outlasted_earlier_runs(
     service: Service, runs: Sequence[CleanRun], recorded: float, up_for: float
 ) -> bool:
-    """Return whether a task has been up so much longer than earlier runs that it is a server."""
+    """Return whether a service seems to be a server, since a task far outlasts earlier runs."""
     longest = max((run.seconds for run in runs), default=recorded)
     if up_for <= 2 * max(longest, IMMEDIATE_EXIT_SECONDS):
         return False

@@ -172,7 +172,8 @@ def run_seconds_needed_for_proof(
 
     A run may fail at its very end, as an upload does. So a run proves the versions by a regular
     exit, or by lasting far longer than any run before. The result is 0 for a server and after a
-    regular exit, and infinite while no task runs on the versions.
+    regular exit, and infinite while no task runs on the versions. It is also 0 at 0 replicas, and
+    for a running worker that is no timer and has had a run longer than ``rollout.timeout``.
     """
     swarm, timeout = context.swarm, context.rollout.timeout
     history = swarm.history_of(service)
