@@ -4,16 +4,16 @@ Say that Vault has a new password, `db_v2`, and that `api` runs on `db_v1`.
 
 1. ``binding`` finds that `api` has `db_v1` and should have `db_v2`.
 2. ``assessing`` reads from the spec, the tasks and the labels how the last update of `api` went.
-3. ``judging`` is asked if that update has failed. It blames a version, or the service itself, and
+3. ``judging`` runs if that update has failed. It blames a version, or the service itself, and
    records this in a label. If it blames `db_v2`, the next cycle binds `api` to `db_v1` again: a
    rollback is a change like any other.
 4. ``admitting`` holds the change if it must wait, as during a pause or until an earlier wave is
-   done. ``exemptions.py`` lists the changes that pass all the same, such as rollbacks.
+   done. ``exemptions.py`` lists the changes that need not wait, such as rollbacks.
 5. ``scheduler.py`` orders the admitted updates, and sends as many as `max_in_flight` allows.
 6. ``reporting`` adds what is still wrong, such as a service without a task.
 
 Each step adds its results to the service's ``ServiceRollout``, in ``service.py``. ``situations``
 has the facts that several steps need. Afterwards ``upkeep.py`` marks `db_v2` as good once all its
-services have proved it, and prunes the versions that nothing needs. If only exits with 0 speak for
-`db_v2`, ``confirmation.py`` keeps that success from being reported.
+services have proved it, and prunes the versions that nothing needs. If the tasks of `api` only
+exit with 0, ``confirmation.py`` may keep that success from being reported.
 """

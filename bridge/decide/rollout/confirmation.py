@@ -1,12 +1,14 @@
-"""Withholds the confirmation of a version that only a service of unknown kind vouches for (I16).
+"""Delays reporting a version as good while a service of unknown kind only exits with 0 (I16).
 
 A server behind ``app | tee`` exits with 0 whenever its password is refused. If v1 is revoked and v2
-has a typo, it looks exactly like a worker. With ``guess_workers: false`` that proves nothing.
+has a typo, the server looks exactly like a worker. With ``guess_workers: false``, its exits do not
+count as proof of v2.
 
-The rollout still treats the service as a worker, so v2 gets the label ``good``: other services,
-aliases and the next credential wait for nobody. But v2 also gets the label ``unconfirmed``. While
-it has that, no older version is unused, `wait` does not succeed, and no ``good`` event is recorded.
-Only a task takes a service off the label: it works as its ``kind`` demands, or it stays up.
+The rollout still treats the service as a worker, so v2 gets the label ``good``, and other services,
+aliases and the next credential need not wait. But v2 also gets the label ``unconfirmed``, which
+names the service. While v2 has that label, no older version is unused, `wait` does not succeed, and
+no ``good`` event is recorded. The service's name is removed from the label only when one of its
+tasks works as its ``kind`` demands, or stays up.
 """
 
 from __future__ import annotations
@@ -41,7 +43,10 @@ from bridge.model.versions.labels import UNCONFIRMED
 def services_blocking_confirmation(
     version: SecretVersion, rollouts: Sequence[ServiceRollout]
 ) -> frozenset[str]:
-    """Return the names that a version's label should have. A removed service stays in it."""
+    """Return the service names that the version's ``unconfirmed`` label should list.
+
+    A service that was removed from the swarm stays listed.
+    """
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
         name, now = rollout.service.name, rollout.context.now
@@ -57,7 +62,10 @@ def services_blocking_confirmation(
 
 
 def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when a service's present tasks will have settled its kind; 0 without any doubt."""
+    """Return when the service's tasks will have shown whether it is a server or a worker.
+
+    Return 0 if its kind is not in doubt.
+    """
     service, context = rollout.service, rollout.context
     if service.presumed_kind:
         is_unknown = service.presumed_kind == PresumedKind.UNKNOWN
@@ -65,7 +73,7 @@ def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     if context.rollout.guesses_workers or service.configured_kind is not None or service.is_job:
         return 0.0
 
-    # It has a health check or a port, and the guess may take it for a worker all the same.
+    # It has a health check or a port, but may still have been guessed to be a worker.
     runs = exits_excused_by_guess(service, context.swarm, [version.id])
     is_labelled = version.is_unconfirmed_by(service.name)
     if not (runs or is_labelled):
@@ -74,15 +82,16 @@ def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     outlasted_at = _up_since(rollout, version) + max(RECENT_FAILURE_SECONDS, 2 * longest)
     if is_labelled or not version.is_rollout_complete:
         return outlasted_at
-    # Old exits stay in the history, and must not bring a settled doubt back with each deploy.
+    # Old exits stay in the history, and must not put the kind in doubt again at each deploy.
     last_exit = max(run.task.seen for run in runs)
     return min(outlasted_at, last_exit + service.restart_delay + RECENT_FAILURE_SECONDS)
 
 
 def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when a service of known kind will have worked as such; infinity if it is not about to.
+    """Return when a service of known kind will have confirmed the version.
 
-    ``kind: server`` ends the doubt too, but turns the same exits into failures.
+    Return 0 if it already has, and infinity if no task is on course to do so. Setting ``kind:
+    server`` makes the kind known, but confirms nothing: exits with 0 then count as failures.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
     if not _rests_on(rollout, version):
@@ -125,7 +134,9 @@ def withhold_confirmation(
     context: Context,
     written: Collection[str] = (),
 ) -> Decision:
-    """Return the holds and labels for a secret's versions in use. No update waits for them.
+    """Return the ``unconfirmed`` label writes for a secret, and the holds that report them.
+
+    These holds delay no update.
 
     Args:
         written: Ids of the versions whose labels ``mark_good_if_proved`` writes in this cycle.
@@ -140,10 +151,11 @@ def withhold_confirmation(
         version = binding.current
         if version is None:
             continue
-        # The label precedes the rollout's end, or another secret of the path would free the value.
+        # Write the label before the rollout finishes. Otherwise another secret of the same Vault
+        # path could declare the former value unused.
         versions[version.id] = version
         if binding.swap or version.is_rolling_to(rollout.service.id):
-            continue  # the rollout says more than a hold
+            continue  # the rollout's own status is more informative than this hold
         if awaited := _pending_confirmation(rollout, version):
             ends_at, message, steps = awaited
             holds.append(binding.make_hold(Reason.KIND_UNKNOWN, message, steps=steps))
@@ -157,7 +169,10 @@ def withhold_confirmation(
 def _pending_confirmation(
     rollout: ServiceRollout, version: SecretVersion
 ) -> tuple[float, str, Steps] | None:
-    """Return until when a service withholds a confirmation, with the message and the steps."""
+    """Return until when the service leaves the version unconfirmed, with a message and advice.
+
+    Return None if the service does not delay the confirmation.
+    """
     service, now = rollout.service, rollout.context.now
     read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
     is_labelled = version.is_unconfirmed_by(service.name)
@@ -193,7 +208,7 @@ def _has_exited_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
 def _holds_for_removed_services(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Hold]:
-    """Yield a hold for each service that has left before it confirmed the version in use."""
+    """Yield a hold for each service in the ``unconfirmed`` label that no longer has the secret."""
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
     for version in (in_use or target.mirrors)[:1]:
@@ -236,5 +251,5 @@ def _update_unconfirmed_label(
 
 
 def why_unconfirmed(names: frozenset[str]) -> str:
-    """Return the log's words for writing the label."""
+    """Return the log message for writing the ``unconfirmed`` label with these service names."""
     return f"it is not confirmed, since tasks of {', '.join(sorted(names))} exit with 0"

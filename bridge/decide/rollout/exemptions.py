@@ -1,4 +1,8 @@
-"""The table of the changes that pass a gate: a hold delays a new version, and never a repair.
+"""The table of the urgent changes that pass a closed gate.
+
+Say that `api` fails on `db_v2` just after the rollout window has closed. A new `db_v3` would wait
+for the next window, but the rollback to `db_v1` goes ahead, because the row ``Gate.WINDOW`` lists
+``Urgency.ROLLBACK``. In general, gates delay new versions and let repairs pass.
 
 Every gate that has an exception asks ``is_exempt_from``. A gate that is not listed here holds all
 changes.
@@ -14,19 +18,19 @@ from bridge.decide.rollout.binding.damage import SpecDamage
 
 
 class Urgency(Enum):
-    """A reason why a change should not wait. Each ``SpecDamage`` is one too."""
+    """A reason why a change should not wait; each ``SpecDamage`` counts as a reason too."""
 
     ROLLBACK = auto()  # the service's version is quarantined or blocked
     EXPIRING = auto()  # its credential is about to expire, or no longer works
     ENDED = auto()  # its credential is retired, revoked or expired
     LEAKED = auto()  # an operator wants its credential revoked at once
-    OUTAGE = auto()  # no task stays up, and the version that it failed on first has no verdict
+    OUTAGE = auto()  # no task stays up, and the wanted version has failed without a verdict
 
 
 class Gate(Enum):
     """A reason to hold a change."""
 
-    PAUSE = auto()  # also a lost state config, which may have held one
+    PAUSE = auto()  # also a lost state config, which may have stored a pause
     DRIFT = auto()  # `on_drift: hold`
     WINDOW = auto()
     APPROVAL = auto()
@@ -58,12 +62,19 @@ def _is_repair(binding: Binding) -> bool:
 
 
 def _is_repair_or_last_resort(binding: Binding) -> bool:
-    """Without a good version, a new one is better than no file. A retired value may still work."""
+    """Return whether the change is a repair, or gives the service a file that it has lost.
+
+    Without a good version, even an unproven version is better than no file. A service on a retired
+    version gets no unproven version this way, because the retired value may still work.
+    """
     return binding.is_repair or binding.has_lost_file
 
 
 def _is_no_automatic_retry(binding: Binding) -> bool:
-    """After a failure, the next credential may well fail too, and take another secret with it."""
+    """Return False if the bridge itself issued the wanted credential after a failed one.
+
+    That credential may well fail too, and would make another secret's rollout fail with it.
+    """
     wanted = binding.wanted
     is_retry = wanted and wanted.leased and wanted.leased.tries > 1
     is_requested = wanted and wanted.asked
@@ -80,11 +91,11 @@ _LOST_FILES: _GateExemptions = {
 }
 
 EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
-    # These two are the operator's word. But nobody chooses a removed Docker secret, and it keeps
-    # all other secrets from the service (I8). Nor is a missing file a choice of version.
+    # These two gates respect an operator's choice. But nobody chooses a removed Docker secret,
+    # which blocks the updates of all other secrets (I8). Nor is a missing file a choice of version.
     Gate.PAUSE: {**_ROLLBACK, SpecDamage.REMOVED_SECRET: _is_repair},
     Gate.DRIFT: {**_ROLLBACK, **_EXPIRING, **_LOST_FILES},
-    # These say when tasks may restart, and a broken service has none to spare from that.
+    # These gates protect healthy tasks from restarts, and a broken service has none to protect.
     Gate.WINDOW: {
         **_OUTAGE,
         **_ROLLBACK,
@@ -94,7 +105,7 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         Urgency.ENDED: _always,
     },
     Gate.SETTLE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
-    # These doubt the new version itself, so it is no last resort.
+    # These gates distrust the new version itself, so even a lost file is no reason to use it.
     Gate.APPROVAL: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.WAVE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.SUSPECT_ELSEWHERE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
@@ -150,7 +161,7 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
     },
     Gate.NEXT_TRY: {**_EXPIRING, Urgency.ENDED: _always, SpecDamage.REMOVED_SECRET: _always},
 }
-"""The condition under which a change with a need passes a gate. Without an entry it is held."""
+"""For each gate, the urgencies that pass it, each with a condition; other changes are held."""
 
 
 def is_exempt_from(gate: Gate, binding: Binding) -> bool:
@@ -161,7 +172,7 @@ def is_exempt_from(gate: Gate, binding: Binding) -> bool:
 
 def _urgencies_of(binding: Binding) -> Iterator[Urgency | SpecDamage]:
     if binding.repair:
-        return  # a good version meets the need, so the new one can wait
+        return  # a fallback can repair the service, so the new version can wait
     if binding.is_rollback:
         yield Urgency.ROLLBACK
     if binding.is_expiring:

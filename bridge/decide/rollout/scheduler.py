@@ -1,7 +1,11 @@
 """Orders the admitted updates, and sends as many as ``max_in_flight`` allows (I7).
 
-The limit protects healthy tasks. So a service that is down takes no place and waits for none, and a
-repair waits only for other repairs. The replacement of a leaked credential takes its turn as one.
+Say that the limit is 1, and `api` is getting a new password. The routine update of `web` waits. The
+rollback of `pay` does not, because a repair waits only for other repairs. Replacing a leaked
+credential is queued as a repair too.
+
+The limit protects healthy tasks. So a service that is down is updated at once, and its repair does
+not count towards the limit.
 """
 
 from __future__ import annotations
@@ -25,7 +29,10 @@ LOST_WRITE_WINDOW = 20.0
 
 
 def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
-    """Return the updates that are sent now, each after its records, and hold the others."""
+    """Return the updates to send now, and hold the other services until their turn.
+
+    Each chain first writes the roll records, and then updates the service.
+    """
     in_flight = _ids_in_flight(rollouts, context)
     repairs = _ids_under_repair(in_flight, rollouts)
     limit = _in_flight_limit(rollouts, context)
@@ -59,7 +66,10 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
 def _services_before_own(
     own: ServiceRollout | None, earlier: Sequence[ServiceRollout], context: Context
 ) -> list[str]:
-    """Name the services that the bridge's own waits for: none whose update is backed off."""
+    """Return the names of the services that must be updated before the bridge's own service.
+
+    A service is left out if its update is being retried with backoff.
+    """
     refused = set(map(service_id_in_key, context.memory.backoffs))
     return [r.service.name for r in earlier if r is not own and r.service.id not in refused]
 
@@ -72,7 +82,11 @@ def _ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[
 
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
-    """Return whether the next update takes a service off something that fails or has leaked."""
+    """Return whether the service's next update is queued as a repair.
+
+    That is so if its tasks fail in every slot, or if the update rolls back, mends a broken spec,
+    may end an outage, or replaces an invalid or leaked credential.
+    """
     if rollout.history.fails_in_every_slot(rollout.context.now):
         return True
     if any(binding.has_leaked_credential for binding in rollout.ready):
@@ -101,7 +115,8 @@ def _is_under_repair(rollout: ServiceRollout) -> bool:
 def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
     """Return whether an update in flight replaces a leaked credential.
 
-    Unlike a repair, it began on healthy tasks. So it keeps its place if the service goes down.
+    Unlike a repair, this update began on healthy tasks. So it still counts towards
+    ``max_in_flight`` if the service goes down.
     """
     for change in rollout.status.changes:
         for version in rollout.bindings[change.secret].target.all_versions:
@@ -111,7 +126,11 @@ def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
 
 
 def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
-    """Return how many services may be in flight, and mark those that a percentage is taken of."""
+    """Return how many services may be updated at the same time.
+
+    If ``max_in_flight`` is a percentage, also set ``counts_towards_limits`` on the services that
+    make up its 100 %.
+    """
     concerned = (
         list(filter(_counts_towards_percentage, rollouts)) if context.rollout.part_in_flight else []
     )
@@ -133,7 +152,7 @@ def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[
         unwritten_failure = rollout.status.changes and rollout.verdict_pending
         if not (rollout.status.in_flight or unwritten_failure or rollout.service.id in unanswered):
             continue
-        # An ordinary rollout that takes a service down keeps its place until it has a verdict.
+        # An ordinary rollout that takes a service down keeps counting until it has a verdict.
         if not (_is_under_repair(rollout) and rollout.history.is_down()):
             in_flight.add(rollout.service.id)
     return in_flight
@@ -157,10 +176,11 @@ def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
 def _own_service_and_predecessors(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
-    """Return the bridge's own service if it is to move forward, and the rollouts no newer than its.
+    """Return the bridge's own service, and the services that are updated before it.
 
-    The bridge's service follows those, since its successor may not lead at once. Later rollouts do
-    not keep it waiting.
+    Those are the services that get a version no newer than the bridge's. They come first because
+    the restarted bridge may not become leader at once. Return None and an empty list if the
+    bridge's service has no admitted change, or is to be rolled back.
     """
     own = next((r for r in rollouts if r.ready and is_bridge_service(r.service, context)), None)
     if own is None or own.rolls_back:
@@ -170,7 +190,7 @@ def _own_service_and_predecessors(
 
 
 def _gets_version_created_by(rollout: ServiceRollout, at: float) -> bool:
-    """Return whether a service is getting, or is ready for, a version that existed at a time."""
+    """Return whether the service is getting, or is ready to get, a version created by ``at``."""
     versions = [change.version for change in rollout.status.changes if rollout.status.in_flight]
     versions += [binding.wanted for binding in rollout.ready if binding.wanted]
     return any(version.created <= at for version in versions)
@@ -200,7 +220,7 @@ def _why_max_in_flight_holds(rollout: ServiceRollout, in_flight: set[str], limit
         return ""  # a service that has lost tasks is rolled back at once
     if rollout.service.id in in_flight:
         # An urgent rollback, or a blocked update that starts after all, can exceed the limit.
-        # Nothing else is sent then.
+        # No further update is sent while the limit is exceeded.
         if len(in_flight) > limit:
             return f"{message}, and {len(in_flight)} services are under way"
         return ""
@@ -208,10 +228,10 @@ def _why_max_in_flight_holds(rollout: ServiceRollout, in_flight: set[str], limit
 
 
 def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
-    """Return whether a service is down, whatever its tasks exited with.
+    """Return whether the service is down, even if its tasks have only exited with 0.
 
-    A place in the queue confirms and blames nothing, so the report of `status` is evidence enough.
-    A worker between two runs is not reported.
+    The answer only affects the order of updates, and neither confirms nor blames a version. So it
+    is enough that `status` reports the service as unhealthy. A worker between two runs is not down.
     """
     if rollout.history.is_down():
         return True
@@ -222,7 +242,10 @@ def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
 
 
 def _update_chain(rollout: ServiceRollout) -> Chain:
-    """Return one update with all ready changes; nothing while an earlier attempt is backed off."""
+    """Return the roll records and the single update that carries all the ready changes.
+
+    While an earlier attempt is being backed off, hold the service and return an empty chain.
+    """
     service, (reason, why) = rollout.service, _update_reason(rollout)
     if service.update in PAUSED and not rollout.status.changes:
         why += f"; that ends the pause of somebody else's update ({service.update_message})"

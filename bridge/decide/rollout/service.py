@@ -25,40 +25,43 @@ from bridge.model.swarm.task_history import FAILED_RUN_OUTCOMES, TaskHistory
 
 @dataclass(kw_only=True, slots=True, eq=False)
 class ServiceRollout:
-    """One service, as the steps of ``plan_rollouts`` fill it in.
+    """The inputs and results for one service, which the steps of ``plan_rollouts`` fill in.
 
-    The steps run in this order: ``assess``, ``admit``, ``hold_later_waves``,
-    ``coordinate_alias_switch``, ``schedule``. Later parts of the cycle only read it, and the plan
-    gets only immutable values.
+    The steps run in this order: ``assess_service``, ``admit_changes``, ``hold_later_waves``,
+    ``coordinate_alias_switch``, ``schedule_updates``. Later parts of the cycle only read this
+    object, and the plan gets only immutable values.
 
     Attributes:
-        service, observed, context: The inputs. ``assess`` sets them, and they never change.
+        service, observed, context: The inputs. ``assess_service`` sets them, and they never change.
         bindings: The service's secrets, by name. Also an input.
-        status: Written by ``assess``. Its phase is ``UNKNOWN`` until that returns.
+        status: Written by ``assess_service``. Its phase is ``UNKNOWN`` until that returns.
             ``track_outage_after_update`` adds ``down_after`` at the end.
         updating: Whether the engine is running an update, the bridge's or not, that should finish
-            by itself. Written by ``assess``.
+            by itself. Written by ``assess_service``.
         reverted: Names of the secrets that Swarm, an operator or a deploy was just found to have
-            reverted; they get no update in this cycle. Written within ``assess``.
+            reverted; they get no update in this cycle. Written within ``assess_service``.
         cut_short: Whether a deploy has just undone the rollout, and changed nothing else. Written
-            by ``reverted``, within ``assess``.
-        frees_alias: Whether the update is one of those that together precede the switch of an
-            alias. Written by ``coordinate_alias_switch``.
-        ready: The changes that no rule has held so far. ``admit`` fills it; that step and all later
-            ones remove changes with ``defer_changes``. ``schedule`` sends the rest.
-        counts_towards_limits: Whether it counts towards ``max_services``, or towards the base of a
-            percentage in ``max_in_flight``. Written by ``admit`` and ``schedule``.
+            by ``judge_undone_by_deploy``, within ``assess_service``.
+        frees_alias: Whether the update takes the service off an alias, in the same cycle as all
+            other services, so that the alias can be switched. Written by
+            ``coordinate_alias_switch``.
+        ready: The changes that no rule has held so far. ``admit_changes`` fills the list; that step
+            and all later ones remove changes with ``defer_changes``. ``schedule_updates`` sends the
+            rest.
+        counts_towards_limits: Whether the service counts towards ``max_services``, or towards the
+            base of a percentage in ``max_in_flight``. Written by ``admit_changes`` and
+            ``schedule_updates``.
         queue_position: Its sort key among the services that wait only for ``max_in_flight``; None
-            if it is not one of them. Written by ``schedule``.
-        wake_updater: The write that restarts a hung updater. Written by ``assess``.
-        notes: The labels to write, except those that precede the update. Added by ``records``,
-            within ``assess``.
-        holds: Added by every step, mostly through ``hold`` and ``defer_changes``.
-        notices: Added by ``assess`` for file fields and templates, and by ``admit`` and
-            ``hold_later_waves`` through ``add_override_notice``.
-        wake: The times at which the decision may change without an event. Added by ``assess``.
+            if it is not one of them. Written by ``schedule_updates``.
+        wake_updater: The write that restarts a hung updater. Written by ``assess_service``.
+        notes: The labels to write, except those that precede the update. Added mostly by
+            ``judging.records``, within ``assess_service``.
+        holds: Added by every step, mostly through ``hold_rollout`` and ``defer_changes``.
+        notices: Added by ``assess_service`` for file fields and templates, and by ``admit_changes``
+            and ``hold_later_waves`` through ``add_override_notice``.
+        wake: The times at which the decision may change without an event. Added by any step.
         findings: By the secret's name. Every step adds its own, and none changes another's.
-        conditions: A view of each secret's leading finding, for programs.
+        conditions: A view of each secret's top-ranked finding, for programs.
     """
 
     service: Service
@@ -112,11 +115,18 @@ class ServiceRollout:
 
     @property
     def has_stayed_up(self) -> bool:
-        """Whether the service has worked for so long that its next failure means something."""
+        """Whether all desired tasks have run for ``TaskHistory.steady_after``.
+
+        A failure after that time is a new failure, and no longer part of an earlier crash loop.
+        """
         return self.have_tasks_stayed_up(self.observed.tasks, self.service.desired_tasks)
 
     def have_tasks_stayed_up(self, tasks: Collection[Task], count: int = 1) -> bool:
-        """Return whether a number of some tasks have run for ``TaskHistory.steady_after``."""
+        """Return whether ``count`` of the given tasks have run for ``TaskHistory.steady_after``.
+
+        A worker's tasks exit sooner, so it is enough that no run has failed in that time and no
+        task is missing. Return False if the service has failed its verification.
+        """
         history, now = self.history, self.context.now
         if self.observed.refuted:
             return False
@@ -131,7 +141,10 @@ class ServiceRollout:
 
     @property
     def lacks_tasks_outside_update(self) -> bool:
-        """Whether the service lacks tasks although it is no job, and nobody is updating it."""
+        """Whether tasks are missing, although no rollout or update is under way.
+
+        This is never so for a job.
+        """
         excused = (
             self.status.changes
             or self.service.update_would_rerun
@@ -143,7 +156,10 @@ class ServiceRollout:
 
     @property
     def is_scaling_up(self) -> bool:
-        """Whether tasks run, and those that scaling has added are still within their time."""
+        """Whether missing tasks may just be starting, because the service was scaled recently.
+
+        That lasts for ``rollout.timeout``. It requires a task that is up, and no crash loop.
+        """
         service, context = self.service, self.context
         is_recent = (
             service.last_write_scaled and context.now < service.written + context.rollout.timeout
@@ -162,7 +178,10 @@ class ServiceRollout:
 
     @property
     def verdict_pending(self) -> bool:
-        """Whether this cycle found anything but success, and has yet to write that to a label."""
+        """Whether this cycle has a label to write other than a success, such as a verdict.
+
+        The label takes effect only once the next cycle reads it.
+        """
         return any(note.reason != Reason.CONVERGED for note in self.notes)
 
     @property
@@ -172,7 +191,7 @@ class ServiceRollout:
 
     @property
     def overdue_at(self) -> float:
-        """The time from which the latest update is not expected to finish by itself."""
+        """The time at which the service's latest update has outlasted ``rollout.timeout``."""
         service, context = self.service, self.context
         # ``update_started`` is by the engine's clock, so count from when this process first saw it.
         first_seen = context.memory.first_observed_at(
@@ -188,7 +207,10 @@ class ServiceRollout:
         return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
 
     def wake_when_tasks_are_steady(self, tasks: Iterable[Task]) -> None:
-        """Decide again when some tasks will have stayed up, which no event announces."""
+        """Schedule a cycle for when each running task will count as having stayed up.
+
+        No Swarm event announces that moment.
+        """
         self.wake += [task.seen + self.history.steady_after for task in tasks if task.running]
 
     def add_finding(self, finding: StatusFinding) -> None:
@@ -205,7 +227,10 @@ class ServiceRollout:
         *,
         rank: Rank | None = None,
     ) -> None:
-        """Add a finding on one secret; by default with the usual rank of its state and reason."""
+        """Add a finding about one secret of the service.
+
+        Without ``rank``, the finding's rank follows from its state and reason.
+        """
         finding = StatusFinding(
             rank=rank or _usual_rank(state, reason),
             secret=secret,
@@ -218,12 +243,12 @@ class ServiceRollout:
         self.add_finding(finding)
 
     def failure_on(self, secret: str) -> StatusFinding | None:
-        """Return the leading failure that was found with regard to a secret, if any."""
+        """Return the top-ranked ``DEGRADED`` finding about a secret; None without any."""
         failures = [each for each in self.findings[secret] if each.state == State.DEGRADED]
         return top_ranked(failures) if failures else None
 
     def is_synced(self, secret: str) -> bool:
-        """Return whether nothing but warnings was found with regard to a secret."""
+        """Return whether all findings about a secret are ``SYNCED``, and so at most warnings."""
         return all(finding.state == State.SYNCED for finding in self.findings[secret])
 
     def hold_rollout(self, hold: Hold) -> None:
@@ -248,7 +273,7 @@ class ServiceRollout:
             )
 
     def _is_down_during(self, hold: Hold) -> bool:
-        """Return whether the service cannot be counted on to run while a hold lasts."""
+        """Return whether the service lacks tasks, or may fail while the hold lasts."""
         if self.status.lacks_tasks:
             return True
         if hold.waits and hold.reason.family != ReasonFamily.GATE:
@@ -266,7 +291,10 @@ class ServiceRollout:
         return loop is not None and not loop.latest.failed_to_start
 
     def defer_changes(self, holds: Iterable[Hold]) -> None:
-        """Take the held changes out of ``ready``, and add their holds: the last for each secret."""
+        """Take the held changes out of ``ready``, and add their holds.
+
+        Of several holds for one secret, only the last is added.
+        """
         held = {hold.secret: hold for hold in holds}
         self.ready = [binding for binding in self.ready if binding.name not in held]
         for hold in held.values():
@@ -275,7 +303,10 @@ class ServiceRollout:
     defer = defer_changes  # released name
 
     def add_override_notice(self, binding: Binding, despite: str) -> None:
-        """Announce that an urgent change overrides a hold, which ``despite`` describes."""
+        """Add a notice that an expiring credential is replaced despite a hold.
+
+        ``despite`` describes the hold. A change that is urgent for another reason gets no notice.
+        """
         if not binding.is_expiring:
             return  # only an expiry is announced
         message = f"{binding.expiry_reason}, so it is rolled though {despite}"
@@ -286,7 +317,7 @@ class ServiceRollout:
     def forces(self, binding: Binding, despite: str) -> bool:
         """Return whether an expiring credential overrides a hold, and add the notice if so.
 
-        Kept for programs that call it. The rules ask ``passes``, which changes nothing, and
+        Kept for programs that call it. The rules ask ``is_exempt_from``, which changes nothing, and
         then call ``add_override_notice``.
         """
         self.add_override_notice(binding, despite)

@@ -82,8 +82,9 @@ def plan_rollouts(
     bound = bindings_by_service(targets, at_once, context)
     bound |= hold_vault_service_after_seal(bound, context)
     rollouts, users = _assess_and_admit(bound, targets, requested, context)
-    # A newer version may spare a service its rollback or repair, but only if it can have it now.
-    # One fallback may hold up the change of another secret, which then falls back too.
+    # A newer version makes a rollback or repair needless, but only if that version is not held.
+    # Otherwise the service falls back to the rollback or repair. That may hold up the change of
+    # another secret, which then falls back too.
     while stranded := _fallbacks_for_held_services(rollouts):
         wake = {rollout.service.id: rollout.decision.wake for rollout in stranded}
         for rollout, fallbacks in stranded.items():
@@ -132,7 +133,10 @@ def _assess_and_admit(
     requested: frozenset[str],
     context: Context,
 ) -> tuple[list[ServiceRollout], dict[str, list[ServiceRollout]]]:
-    """Return all services with the changes that they may get, and the services of each secret."""
+    """Assess every bound service, and decide which of its changes it may get now.
+
+    Return the services as one list, and also grouped by the name of each secret that they use.
+    """
     rollouts = [
         assess_service(s, bound[s.id], context) for s in _ordered_services(context) if s.id in bound
     ]
@@ -148,9 +152,10 @@ def _assess_and_admit(
 def _fallbacks_for_held_services(
     rollouts: Sequence[ServiceRollout],
 ) -> dict[ServiceRollout, dict[str, Binding]]:
-    """Return the services that a hold keeps on a failed version or a broken spec.
+    """Return the rollbacks and repairs for the services whose newer version is held.
 
-    Each comes with its rollbacks and repairs, by secret.
+    Without them, those services would stay on a failed version or a broken spec. The result is
+    keyed by service, and then by the secret's name.
     """
     stranded: dict[ServiceRollout, dict[str, Binding]] = {}
     for rollout in rollouts:

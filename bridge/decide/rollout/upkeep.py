@@ -1,4 +1,4 @@
-"""Write the marks that are due, drop outdated ones, and prune versions."""
+"""Writes the labels that are due, such as ``good``, drops outdated labels, and prunes versions."""
 
 from __future__ import annotations
 
@@ -108,10 +108,10 @@ def _upkeep_of_secret(
 
 
 def _mask_leaked_label_values(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Rewrite the marks in which an earlier release has stored a part of a value (I6).
+    """Rewrite the labels in which an earlier release stored part of a secret value (I6).
 
-    The action has no labels of its own, since every write masks the marks that it finds. So it
-    cannot bring back one that another action of this cycle drops.
+    The action sets no label itself, since every label write masks the labels that it finds. So the
+    action cannot bring back a label that another action of this cycle drops.
     """
     for version in target.all_versions:
         secret = context.swarm.secret_by_id.get(version.id)
@@ -121,9 +121,9 @@ def _mask_leaked_label_values(target: SecretTarget, context: Context) -> Iterato
 
 
 def _store_or_drop_content_verdict(target: SecretTarget, context: Context) -> tuple[Chain, ...]:
-    """Store a verdict on refused content in the swarm, or drop one that is outdated.
+    """Record in the state config that a Vault value was refused, or drop an outdated record.
 
-    A restarted process must know the verdict, or it would read the value again.
+    Without the record, a restarted bridge would read the refused value again.
     """
     if context.has_lost_state:
         return ()
@@ -178,7 +178,10 @@ def mark_good_if_proved(
 def drop_completed_commands(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Drop the commands that all services have followed; until then evidence names the operator."""
+    """Drop the labels of an operator's requests once all services have followed them.
+
+    Until then the labels stay, so that the audit evidence can name the operator.
+    """
     commanded = [version for version in target.all_versions if version.asked]
     if not commanded or context.swarm.has_unparsed_objects:
         return
@@ -204,7 +207,10 @@ def _has_finished_rollouts(rollout: ServiceRollout, target: SecretTarget) -> boo
 def drop_spent_approval(
     target: SecretTarget, approvals: Mapping[str, Approval], swarm: SwarmView | None = None
 ) -> Iterator[Chain]:
-    """Drop an approval that is spent. Without ``swarm``, no service counts as waiting for it."""
+    """Drop the secret's approval from the state config once it no longer applies.
+
+    Without ``swarm``, no service counts as still waiting for the approved version.
+    """
     swarm = swarm or SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
     name, approval = target.secret.name, approvals.get(target.secret.name)
     if approval and is_approval_spent(approval, target.mirrors, swarm):

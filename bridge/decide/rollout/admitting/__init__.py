@@ -1,1 +1,1 @@
-"""Admitting: which of its due changes a service may get with its next update."""
+"""Admitting: which of a service's pending changes may go into its next update."""

@@ -1,8 +1,10 @@
 """Admission: which changes a service may get with its next update.
 
-Each change passes the ``ADMISSION_GATES`` by itself, and the first hold is reported. The
+Say that `api` is due to get `db_v2` and `tls_v5`. Each change first passes the ``ADMISSION_GATES``
+by itself, and the first gate that holds it is reported: `tls` may be paused, for example. The
 ``ADMISSION_RULES`` then choose among the changes that passed, because one update carries them all.
-Which changes a gate or rule lets through all the same is in ``exemptions.EXEMPTIONS``.
+
+``exemptions.EXEMPTIONS`` lists the urgent changes that a gate or rule does not hold.
 """
 
 from __future__ import annotations
@@ -27,14 +29,14 @@ from bridge.model.swarm.service import PAUSED
 def admit_changes(
     rollouts: Sequence[ServiceRollout], requested: frozenset[str], context: Context
 ) -> None:
-    """Put the changes that each service may get now into its ``ready``, and hold all others."""
+    """Put the changes that each service may get now into its ``ready`` list, and hold the rest."""
     others = {rollout.service.id: rollout for rollout in rollouts}
     failing = _newly_failed_versions(rollouts)
     unjudged = _stopped_without_verdict(rollouts, context)
     unapproved = _count_unapproved(rollouts, context)
     for rollout in rollouts:
         if rollout.status.phase == Phase.UNKNOWN:
-            continue  # after an inconsistent read, ``assess`` has held everything
+            continue  # after an inconsistent read, ``assess_service`` has held everything
         due = _due_changes(rollout)
         if not due:
             continue
@@ -53,7 +55,7 @@ def admit_changes(
 
 
 def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
-    """Return the service on which each version was just found to fail, by the version's id."""
+    """Map the id of each version that failed in this cycle to the service that it failed on."""
     failing = {}
     for rollout in rollouts:
         for note in rollout.notes:
@@ -65,9 +67,11 @@ def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]
 def _stopped_without_verdict(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> dict[str, str]:
-    """Return ``AdmissionInput.awaiting_verdict_on``.
+    """Map the id of each version whose verdict is postponed to the name of its service.
 
-    With `start-first`, Swarm's rollback may end within one read.
+    Swarm has paused or rolled back the update, but the service changed while it was being read, so
+    the verdict comes in the next cycle. With `start-first`, Swarm's rollback may end within one
+    read.
     """
     unjudged = {}
     for rollout in rollouts:
@@ -80,7 +84,10 @@ def _stopped_without_verdict(
 
 
 def _due_changes(rollout: ServiceRollout) -> list[Binding]:
-    """Return the bindings that should move, including those that cannot: a gate reports them."""
+    """Return the bindings that need an update, including those that cannot get it.
+
+    A gate then reports why they cannot.
+    """
     due = []
     for name, binding in rollout.bindings.items():
         # The binding of a secret that was just reverted predates the verdict on it.
@@ -91,7 +98,10 @@ def _due_changes(rollout: ServiceRollout) -> list[Binding]:
 
 
 def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> int:
-    """Count and mark the services that ``max_services`` applies to."""
+    """Return how many services count towards ``max_services``.
+
+    Also set ``counts_towards_limits`` on each of them.
+    """
     if context.desired.max_services is None:
         return 0
     count = 0
@@ -121,7 +131,7 @@ def _apply_gates_and_rules(case: AdmissionInput) -> None:
 
 
 def _gate_holds(case: AdmissionInput) -> Iterator[Hold]:
-    """Yield the hold of the first gate that stops each change."""
+    """Yield, for each ready change, the hold of the first gate that stops it."""
     for binding in case.rollout.ready:
         for gate in ADMISSION_GATES:
             if hold := gate(case, binding):

@@ -1,4 +1,4 @@
-"""The input of the gates and rules, and the questions that both ask of it."""
+"""The input of the admission gates and rules, and their shared checks for ``max_services``."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ COMMAND_FIRST_MESSAGE = "an operator's command is carried out first"
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AdmissionInput:
-    """One service, with this cycle's findings about the others.
+    """One service to admit changes for, with this cycle's findings about the other services.
 
     Attributes:
-        latest_block: The service's latest block, with the version that has it.
+        latest_block: The version and the label of the service's latest blocked rollout, if any.
         rollouts_by_id: All services, by id.
         secrets_with_request: Names of the secrets for which this cycle carries out an operator's
             request.
         newly_failed_on: For each version that was just found to fail, by id, the name of that
             service.
-        awaiting_verdict_on: The same for each version whose update has stopped, if an inconsistent
-            read of that service leaves the verdict to the next cycle.
+        awaiting_verdict_on: For each version whose update has stopped, by id, the name of that
+            service, if an inconsistent read leaves the verdict to the next cycle.
         unapproved_count: How many services wait for rollouts that count towards ``max_services``.
     """
 
@@ -41,7 +41,7 @@ class AdmissionInput:
 
 
 def exceeds_max_services(case: AdmissionInput, binding: Binding) -> bool:
-    """Return whether a change is one of more unapproved ones than ``max_services`` allows."""
+    """Return whether a change needs approval, since more than ``max_services`` would be rolled."""
     limit = case.context.desired.max_services
     return (
         limit is not None and case.unapproved_count > limit and is_unapproved(binding, case.context)
@@ -49,7 +49,10 @@ def exceeds_max_services(case: AdmissionInput, binding: Binding) -> bool:
 
 
 def is_unapproved(binding: Binding, context: Context) -> bool:
-    """Return whether a change counts towards ``max_services``."""
+    """Return whether a change counts towards ``max_services``.
+
+    It does if its version is a candidate that is not approved, and whose rollout has not begun.
+    """
     version = binding.candidate
     if version is None:
         return False

@@ -1,7 +1,9 @@
 """Lets a rollout finish although deploys keep sending its services back to the alias.
 
-A service that has proved the new version stays where the deploy put it. Once the version is good,
-all services leave the alias in one cycle, so that it can be switched before the next deploy.
+Say that `api` has proved `db_v2`, and a stack deploy then gives it the alias `db` again, which
+still holds `db_v1`. The bridge leaves `api` there while the other services prove `db_v2`. Once
+`db_v2` is good, all services leave the alias in one cycle, so that the alias can be switched before
+the next deploy.
 """
 
 from __future__ import annotations
@@ -23,7 +25,10 @@ from bridge.model.stored.marks import QuarantineCause
 def coordinate_alias_switch(
     name: str, aliases: AliasState, users: Sequence[ServiceRollout]
 ) -> None:
-    """Hold the services that deploys have sent back, or let all leave the alias at once."""
+    """Take all services off a secret's alias at once, or let them stay until that is possible.
+
+    This applies only once a deploy has sent some service from the new version back to the alias.
+    """
     on_alias = [rollout for rollout in users if rollout.bindings[name].on_alias]
     back_on_alias = [
         rollout for rollout in on_alias if has_lost_wanted_version(rollout.bindings[name])
@@ -48,17 +53,17 @@ def _awaiting_switch(
     back_on_alias: Sequence[ServiceRollout],
     users: Sequence[ServiceRollout],
 ) -> list[ServiceRollout]:
-    """Return the services that stay on the alias for now."""
+    """Return the services that a deploy sent back to the alias, and that stay there for now."""
     waiting = [rollout for rollout in back_on_alias if _may_stay_on_alias(rollout, name, aliases)]
     if any(_blocks_switch(rollout, name, aliases) for rollout in users):
-        # That may last for ever, and nobody waits for it on the former value (I8). But a service
-        # that never gets to start on the new one is better off where it is.
+        # The switch may never come, so no service waits for it on the former value (I8). The
+        # exception is a service whose new tasks deploys replace before they are up.
         waiting = [rollout for rollout in waiting if _deploys_block_start(rollout, name)]
     return waiting
 
 
 def _blocks_switch(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
-    """Return whether the switch waits for a service whose new tasks fail, or cannot start."""
+    """Return whether this service delays the alias switch, as its tasks fail or cannot start."""
     binding = rollout.bindings[name]
     if any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE)
@@ -105,10 +110,14 @@ def _can_switch(name: str, aliases: AliasState, on_alias: Sequence[ServiceRollou
 
 
 def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
-    """Exempt an update from ``max_in_flight``, and keep other secrets' candidates out of it."""
+    """Exempt the update that takes a service off the alias from ``max_in_flight``.
+
+    Also keep the candidates of other secrets out of that update.
+    """
     rollout.frees_alias = True
     message = f"waits until the alias of {name} is switched"
-    # A good version that leaves its alias too saves a restart, and a wait for this update's bake.
+    # Another secret may join if it also leaves its alias, for a good version. That saves a restart,
+    # and a wait for this update's bake.
     others = (b for b in rollout.ready if b.name != name and (b.candidate or not b.on_alias))
     held = (other for other in others if not is_exempt_from(Gate.SOLO_UPDATE, other))
     rollout.defer_changes(
@@ -150,7 +159,7 @@ def _must_leave_alias(rollout: ServiceRollout, name: str) -> bool:
 
 
 def _no_deploy_expected_from(rollout: ServiceRollout) -> float:
-    """Return when no deploy is expected any more that would cut another life short."""
+    """Return when deploys count as stopped: ``rollout.timeout`` after the service's last write."""
     return rollout.service.written + rollout.context.rollout.timeout
 
 
@@ -177,7 +186,7 @@ def _hold_on_alias(rollout: ServiceRollout, name: str, others: Sequence[ServiceR
 def _blocking_services(
     rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
 ) -> list[str]:
-    """Return the names of the services that keep the switch from happening by itself."""
+    """Return the names of the services that keep the alias switch from happening by itself."""
     outlooks = {other.service.name: outlook_of(other, name) for other in others}
     stuck = [service for service, outlook in outlooks.items() if outlook == RolloutOutlook.STUCK]
     if stuck:

@@ -1,4 +1,4 @@
-"""The gates: each looks at one change by itself, and returns its hold or None."""
+"""The admission gates: each checks one change by itself, and returns a hold or None."""
 
 from __future__ import annotations
 
@@ -52,26 +52,26 @@ RETRY_DELAYS_AFTER_CHANGE = (5.0, 60.0)
 FIRST_RESEND_DELAY, MAX_RESEND_DELAY = 10.0, 600.0
 # the longest of those delays while the service's credential is dead
 MAX_RESEND_DELAY_IN_LOCKOUT = 60.0
-RESEND_COUNT_WINDOW = 3600.0  # how long an update counts towards damping
+RESEND_COUNT_WINDOW = 3600.0  # how long a sent update counts towards that backoff
 UPDATE_VISIBLE_AFTER = 1.0  # how long a read may still show a service as it was before an update
 # how long one service that is down holds a version that has baked
 MAX_WAIT_FOR_ONE_DOWN_SERVICE = 1800.0
 
 
 def _hold_if_impossible(_: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold a change whose references cannot move, as for a taken target or a withheld version."""
+    """Hold a change that cannot be made, for example because its version is withheld."""
     return binding.hold
 
 
 def _hold_if_state_lost(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold while the state config is missing, because it may have held a pause."""
+    """Hold a change while the state config is missing, because it may have stored a pause."""
     if not case.context.has_lost_state or _overrides_pause(binding, None):
         return None
     return binding.make_hold(Reason.STATE_LOST, STATE_LOST_MESSAGE)
 
 
 def _hold_if_version_unreadable(_: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold while a Docker secret is not understood: it may be the newest version."""
+    """Hold a change while a Docker secret cannot be parsed, since it may be the newest version."""
     target = binding.target
     if target.hold and target.unread:
         return replace(target.hold, service=binding.service.name)
@@ -115,7 +115,7 @@ def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | No
     """Hold until the wanted credential is known to be valid."""
     hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
     if hold is None or binding.is_rollback:
-        return None  # ``rules.py`` checks a rollback, which may restore several
+        return None  # ``rules.py`` checks a rollback, which may restore several credentials
     if hold.reason in VAULT_UNAVAILABLE and is_exempt_from(Gate.VAULT_DOWN, binding):
         return None
     return replace(hold, service=binding.service.name)
@@ -126,9 +126,9 @@ def _hold_if_no_node_fits(case: AdmissionInput, binding: Binding) -> Hold | None
 
 
 def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Let somebody else's update, or Swarm's rollback, finish first.
+    """Hold a change until somebody else's update, or Swarm's rollback, has finished.
 
-    Otherwise its result could not be distinguished from that of the bridge's update.
+    Otherwise the result of that update could not be told from the result of the bridge's update.
     """
     service, rollout = binding.service, case.rollout
     if service.update not in UPDATE_IN_PROGRESS:
@@ -191,7 +191,7 @@ def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | 
 
 
 def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> str | None:
-    """Name the first other service that a version is marked as failed on, with the cause."""
+    """Return the name of another service that failed on the version, with the cause; else None."""
     for service_id, why in version.quarantines(QuarantineCause.FAILURE).items():
         if service_id in ("", own_id):
             continue  # the empty id stands for all services
@@ -223,7 +223,7 @@ def _hold_if_suspected_elsewhere(case: AdmissionInput, binding: Binding) -> Hold
         other = case.rollouts_by_id.get(service_id)
         if other is None or other is case.rollout:
             continue
-        # one that cannot must not hold up the rest (I8)
+        # A service that cannot try the suspect must not hold up the others (I8).
         if _can_try_suspect_alone(case, other, version):
             message = f"{version.docker_name} is first tried alone on {other.service.name}"
             return binding.make_hold(
@@ -233,7 +233,7 @@ def _hold_if_suspected_elsewhere(case: AdmissionInput, binding: Binding) -> Hold
 
 
 def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Stop no healthy task for a version on which another service has not come up."""
+    """Keep a candidate from a healthy service while another service has not come up on it."""
     version, history = binding.candidate, case.rollout.history
     if version is None or is_exempt_from(Gate.DOWN_ELSEWHERE, binding):
         return None
@@ -251,9 +251,10 @@ def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold 
 def _services_that_may_hold_version(
     case: AdmissionInput, version: SecretVersion
 ) -> list[ServiceRollout]:
-    """Return the services whose trouble may hold a version.
+    """Return the services whose failure to come up may keep a version from healthy services.
 
-    After a bake, one service that is down may have trouble of its own, so it only delays the rest.
+    Once the version has baked somewhere, a single service that is down may have a fault of its own.
+    That service then holds the version for ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` at most.
     """
     if version.baked_anywhere and not version.quarantined:
         return []  # a healthy rollout need not look at each pair of its services
@@ -312,7 +313,7 @@ def _can_try_suspect_alone(
 
 
 def _can_roll_back(case: AdmissionInput, rollout: ServiceRollout) -> bool:
-    """Return whether a rollback is due that is neither paused nor damped."""
+    """Return whether a rollback is due that neither a pause nor the resend backoff holds."""
     for binding in rollout.bindings.values():
         is_due = binding.is_rollback and binding.swap
         if is_due and not (
@@ -334,7 +335,10 @@ def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | Non
 
 
 def _hold_until_blocked_retry(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Retry a blocked rollout with backoff: no event announces that a registry is back."""
+    """Hold the retry of a rollout whose tasks could not start, until its backoff has passed.
+
+    The retry needs a timer, because no event announces that a registry is back.
+    """
     if case.latest_block is None or not is_retry_of_blocked_rollout(binding):
         return None
     version, block = case.latest_block
@@ -375,7 +379,10 @@ def _blocked_retry_time(
 def _would_queue_second_task(
     rollout: ServiceRollout, binding: Binding, block: BlockedRollout
 ) -> bool:
-    """Return whether a second task would queue in a slot, which may cost the running one."""
+    """Return whether the update would add a task to a slot where one already waits for a node.
+
+    A second waiting task may make Swarm stop the slot's running task.
+    """
     waits_for_node = rollout.observed.not_starting and block.reason == Reason.CANNOT_BE_SCHEDULED
     if not (block.back and waits_for_node):
         return False
@@ -402,7 +409,7 @@ def _hold_if_drifted(case: AdmissionInput, binding: Binding) -> Hold | None:
 
 
 def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Back off from an update that another tool, or Swarm, reverts again and again."""
+    """Hold, with backoff, an update that another tool or Swarm reverts again and again."""
     service, swap = binding.service, binding.swap
     context, now = case.context, case.context.now
     until = _earliest_resend_time(binding, context)
@@ -432,7 +439,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
 
 
 def _resend_time_in_lockout(rollout: ServiceRollout) -> float:
-    """Return when the replacements of all of a service's dead credentials may be sent."""
+    """Return the earliest time to resend one update that replaces all invalid credentials."""
     dead = (binding for binding in rollout.bindings.values() if binding.has_invalid_credential)
     return max(
         (_earliest_resend_time(binding, rollout.context) or 0.0 for binding in dead), default=0.0
@@ -440,7 +447,7 @@ def _resend_time_in_lockout(rollout: ServiceRollout) -> float:
 
 
 def _earliest_resend_time(binding: Binding, context: Context) -> float | None:
-    """Return when a change may be sent once more; None if it is not damped."""
+    """Return when a change that was reverted may be sent again; None if no backoff applies."""
     if binding.swap is None:
         return None
     sent_times = context.memory.rolls.get((binding.service.id, binding.swap.to_id), ())
@@ -459,7 +466,7 @@ def _earliest_resend_time(binding: Binding, context: Context) -> float | None:
     elif binding.has_invalid_credential or (
         binding.damage and has_failure_loop_to_report(binding.service, context)
     ):
-        # as for a new generation
+        # The service is failing, so it waits no longer than it would for a new generation.
         longest = min(MAX_RESEND_DELAY_IN_LOCKOUT, context.rollout.timeout)
     return sent_times[-1] + backoff_delay(repeats, FIRST_RESEND_DELAY, longest)
 
@@ -486,5 +493,5 @@ ADMISSION_GATES = (
     _hold_if_drifted,
     _hold_if_repeatedly_reverted,
     _hold_rollback_during_retry,
-    _hold_if_verdict_due_elsewhere,  # last, so that it hides no hold that lasts
+    _hold_if_verdict_due_elsewhere,  # last, so that this brief hold hides no lasting one
 )

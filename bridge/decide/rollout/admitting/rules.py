@@ -1,4 +1,9 @@
-"""The rules that choose which changes share a service's next update. Each yields its holds."""
+"""The admission rules, which choose the changes that share a service's next update.
+
+Say that `api` is baking on `db_v2` when `tls_v5` arrives. If `tls_v5` were sent now and `api`
+failed, Swarm would roll back to a spec with the unproven `db_v2`. So `tls_v5` waits until the bake
+is over. Each rule yields a hold for every change that must wait.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +39,11 @@ def _hold_until_next_try(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
-    """Send no update on top of an unproven one, because Swarm rolls back to the previous spec."""
+    """Hold the changes that would be sent on top of an unproven update, or with a rollback.
+
+    Swarm rolls back only to the previous spec, so that spec must be one that works. A rollback, or
+    a change that replaces a possible cause of a failure, goes first.
+    """
     rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
     cures = {
@@ -42,7 +51,7 @@ def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
     }
     cures = with_jointly_retried(cures, rollout)
     if _repeats_failed_rollback(rollout):
-        return  # alone it would fail again, and any waiting version may be the cure
+        return  # the rollback alone would fail again, and any waiting version may help
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_all_but(rollbacks, rollout, message)
@@ -54,7 +63,7 @@ def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
-    """Return whether a service that is down returns to a version on which it has failed too."""
+    """Return whether the service is down, and has failed on its rollback target too."""
     targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
     has_failed = any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE) for v in targets
@@ -66,7 +75,7 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
     for binding in rollout.ready:
         if binding.name in first:
             continue
-        # A suspect shares the update only if the engine would refuse that without it.
+        # A suspect joins the update only if the spec would stay broken without it.
         gate = Gate.SOLO_UPDATE if binding.alone else Gate.TURN
         if is_exempt_from(gate, binding):
             continue
@@ -74,7 +83,7 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
 
 
 def _fails_for_another_cause(rollout: ServiceRollout) -> bool:
-    """Return whether the service lacks tasks for another cause than its open rollout.
+    """Return whether the service was failing before its open rollout, or has a failed release.
 
     Any of its secrets may then be the cause, or several, so all changes share the next update.
     """
@@ -104,7 +113,8 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     # A suspect has one try, and would get the blame for a version that joined it before its proof.
     marks = (change.version.asides.get(rollout.service.id) for change in status.changes)
     is_try = any(mark and mark.tried for mark in marks)
-    # An alias is switched early to spare a proof further restarts, of which a change brings two.
+    # An alias is switched early so that a proof is no longer interrupted. Another change would
+    # restart the tasks twice more.
     is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
     needs_proof = is_try or is_on_alias
     has_baked = rollout.baked or (rollout.observed.lacks_only_proof and not needs_proof)
@@ -113,9 +123,9 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
 
 
 def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold all changes until the open rollout has proved itself, unless one interrupts it.
+    """Hold all changes until the open rollout is proved, unless an urgent change interrupts it.
 
-    Nothing is known about an interrupted update, so all other changes then come along.
+    An interrupted rollout proves nothing, so all other changes then join the urgent update.
     """
     open_secrets = {change.secret for change in rollout.status.changes}
     if any(binding.name in open_secrets for binding in rollout.ready):
@@ -138,7 +148,10 @@ def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
 
 
 def _urgent_suspects_first(case: AdmissionInput) -> Iterator[Hold]:
-    """Try a suspect at once if the service may never recover without it."""
+    """Hold the other changes, so that a suspect which the service may need is tried at once.
+
+    That applies if the service may never recover without the suspect.
+    """
     ready = case.rollout.ready
     if not any(binding.alone and is_exempt_from(Gate.HEALTH, binding) for binding in ready):
         return
@@ -148,7 +161,7 @@ def _urgent_suspects_first(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _has_recovered(rollout: ServiceRollout) -> bool:
-    """Return whether a service stays up after its rollback, although Swarm has paused that."""
+    """Return whether the service has stayed up on a rollback, even if Swarm paused the rollback."""
     if rollout.service.update_started > rollout.context.now - RECOVERY_PERIOD:
         return False  # Swarm may have forgotten the crash for which it has just paused
     return rollout.status.only_rolls_back and rollout.has_stayed_up
@@ -159,7 +172,10 @@ def _has_same_bytes_as_earlier(binding: Binding) -> bool:
 
 
 def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
-    """Try other suspects last, one by one, and on a healthy service: else a try proves nothing."""
+    """Hold each suspect that is not urgent until it can be tried alone on a healthy service.
+
+    Any other try would prove nothing. Changes that are not suspects go first.
+    """
     rollout = case.rollout
     suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
     # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
@@ -185,8 +201,8 @@ def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
 def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
     """Return whether several suspects each replace a version that may be bad too.
 
-    Each may have failed only because of the other's bad predecessor, so no try alone can succeed.
-    A suspect that the service could not leave, for want of a rollback target, is one of them.
+    Each suspect may have failed only because another secret was still on its bad version, so no try
+    alone can succeed. A suspect that stays in the spec for lack of a rollback target counts too.
     """
     kept = [
         binding
@@ -198,7 +214,7 @@ def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Bind
 
 
 def _has_doubtful_version(binding: Binding) -> bool:
-    """Return whether the service has failed on its version, or no service has baked on that."""
+    """Return whether the version in the spec has failed on this service, or has baked nowhere."""
     version = binding.current
     if version is None:
         return False
@@ -207,7 +223,7 @@ def _has_doubtful_version(binding: Binding) -> bool:
 
 
 def _hold_for_rollback_lease_lookup(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the update until the next lookup if the lease of a rollback target was just missing."""
+    """Hold the update until a second lookup shows whether a rollback target's lease is gone."""
     ready = case.rollout.ready
     for doubt in _unconfirmed_rollback_leases(ready):
         for binding in ready:
@@ -215,7 +231,7 @@ def _hold_for_rollback_lease_lookup(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _unconfirmed_rollback_leases(ready: Sequence[Binding]) -> Iterator[Hold]:
-    """Yield the hold of each rollback target whose missing lease awaits confirmation."""
+    """Yield the hold of each rollback target whose lease seems gone, pending a second lookup."""
     for binding in ready:
         if not (binding.is_rollback and binding.swap):
             continue
@@ -226,7 +242,7 @@ def _unconfirmed_rollback_leases(ready: Sequence[Binding]) -> Iterator[Hold]:
 
 
 def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
-    """Wait for a version or an operator's request that can share the update."""
+    """Hold the update briefly if a new version or an operator's request is about to join it."""
     rollout = case.rollout
     if rollout.rolls_back:
         # A rollback waits only for a new version of its own secret, which may make it needless.
@@ -249,7 +265,7 @@ def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _is_being_created(binding: Binding, context: Context) -> bool:
-    """Return whether a new version is created in this cycle, or is about to be confirmed."""
+    """Return whether a version is created in this cycle, or is new and awaits its lease lookup."""
     version, target = binding.wanted, binding.target
     if target.create is not None:
         return True
@@ -263,12 +279,15 @@ def _is_being_created(binding: Binding, context: Context) -> bool:
 
 
 def _hold_for_settle_time(case: AdmissionInput) -> Iterator[Hold]:
-    """Wait ``settle`` after the last change, but at most ``settle_max`` after the first."""
+    """Hold the changes for ``settle`` seconds after the latest, so that more can join them.
+
+    The wait ends at most ``settle_max`` seconds after the first change.
+    """
     settings = case.context.rollout
     if not settings.settle:
         return
     if any(is_exempt_from(Gate.SETTLE, b) and not b.is_repair for b in case.rollout.ready):
-        return  # the others share that restart; only a repair brings nothing new along
+        return  # all changes join an urgent update, unless that update is only a repair
     ready = [binding for binding in case.rollout.ready if not is_exempt_from(Gate.SETTLE, binding)]
     if not ready:
         return
@@ -296,7 +315,10 @@ def _first_seen(binding: Binding, context: Context) -> float:
 
 
 def _hold_for_approval(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold above ``max_services``: rewriting everything in Vault must not restart everything."""
+    """Hold changes for approval if more than ``max_services`` services would be rolled.
+
+    Rewriting every secret in Vault must not restart every service.
+    """
     setting = f"limits.max_services is {case.context.desired.max_services}"
     for binding in case.rollout.ready:
         if not exceeds_max_services(case, binding):

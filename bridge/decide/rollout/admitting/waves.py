@@ -1,11 +1,15 @@
-"""Waves: a candidate reaches a wave once all services of the earlier ones have baked on it.
+"""Waves: a candidate reaches a wave once all services of the earlier waves have baked on it.
 
-Jobs, missing services and those without the secret hold up nothing. The bridge's own service comes
-last, whatever wave names it. Each secret has its own order, and an expiring credential ignores it.
-A service that cannot be scheduled holds its wave only until another one has baked on the version.
+Say that `canary` is in the first wave and `api` in the second. `api` gets `db_v2` only after
+`canary` has baked on `db_v2`.
 
-Even without waves, a job gets a candidate after the servers. No rollout tries it there, so a bad
-value would cost the job its next run.
+No wave waits for a job, a missing service, or a service without the secret. The bridge's own
+service comes last, whatever wave names it. Each secret has its own waves, and the replacement of an
+expiring credential ignores them. A service that cannot be scheduled delays later waves only until
+another service has baked on the version.
+
+Even without waves, a job gets a candidate after the servers. A job's update starts no task that
+would try the version, so a bad value would make the job's next run fail.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ from bridge.model.stored.secret_version import SecretVersion
 
 
 class _PendingWave(NamedTuple):
-    """The first wave that a version has not passed.
+    """The first wave in which some service has yet to bake on a version.
 
     Attributes:
         waits: Whether the wave will finish without an operator.
@@ -56,7 +60,8 @@ def hold_later_waves(
     _hold_jobs_until_servers_pass(rollouts, users)
     backoffs = context.memory.backoffs
     refused = {service_id_in_key(key) for key, backoff in backoffs.items() if not backoff.passes}
-    # Find every front before holding anything: a hold changes ``ready``, which fronts depend on.
+    # Find each version's first pending wave before holding anything: a hold changes ``ready``,
+    # which that search reads.
     fronts: dict[str, _PendingWave | None] = {}
     for rollout in rollouts:
         for _, version, waves in _changes_in_waves(rollout):
@@ -89,7 +94,7 @@ def _hold_jobs_until_servers_pass(
 
 
 def _server_trying_version(version: SecretVersion, users: Sequence[ServiceRollout]) -> str | None:
-    """Return the name of a server or worker that is on its way to a verdict on a version."""
+    """Return the name of a server or worker that is trying the version, or is about to."""
     for rollout in users:
         service = rollout.service
         is_pending = service.desired_tasks and not _has_passed_version(rollout, version)
@@ -99,7 +104,7 @@ def _server_trying_version(version: SecretVersion, users: Sequence[ServiceRollou
 
 
 def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, SecretVersion, Waves]]:
-    """Yield the ready changes that must keep to waves, each with its version and its waves."""
+    """Yield the ready changes to which waves apply, each with its version and its waves."""
     for binding in rollout.ready:
         version = binding.candidate
         if (
@@ -133,7 +138,7 @@ def _wave_holds(
 def _first_pending_wave(
     version: SecretVersion, waves: Waves, users: Sequence[ServiceRollout], refused: set[str]
 ) -> _PendingWave | None:
-    """Return the first wave that a version has not passed; None if it has passed all.
+    """Return the first wave in which a service has yet to bake on the version; else None.
 
     Args:
         refused: Ids of the services whose update keeps failing until somebody acts.

@@ -1,9 +1,11 @@
 """Judges a candidate that reached a service through an alias, or while it was scaled to 0.
 
-Such tasks often start together with their database, so their crashes prove little. The version
-therefore becomes a suspect: the service is rolled back at once, and tries the version alone when it
-is healthy. That try is an ordinary rollout, and gets the verdict. A job is judged only if
-it takes a file that no server does.
+Say that `api` gets `db_v2` while it has 0 replicas, and its tasks crash after a scale-up. Its
+database may be starting at the same time, so the crashes prove little. `db_v2` therefore only
+becomes a suspect: `api` is rolled back, and tries `db_v2` alone once it is healthy. That try is an
+ordinary rollout, and gives the verdict.
+
+A job's failure counts against a version only if the job uses a file that no server uses.
 """
 
 from __future__ import annotations
@@ -33,14 +35,19 @@ from bridge.model.text.times import parse_seconds, timestamp
 DATABASE_START_GRACE = 30.0
 """Seconds after a scale-up in which crashes are reported, but cause no rollback.
 
-The rotation may be hours old, and its former password revoked: a rollback would delay its start.
+The rotation may be hours old, and the former password revoked. A rollback would then only delay the
+service's start.
 """
 
 
 def quarantine_on_first_task_failure(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine the candidates on which a service fails that no update has tried them on."""
+    """Quarantine a candidate on which a service's first tasks fail.
+
+    This covers a service that got the candidate from a deploy, or while scaled to 0. Nothing is
+    quarantined if the service has no rollback target.
+    """
     has_server = any(r.service.desired_tasks and not r.service.is_job for r in rollouts)
     for rollout in rollouts:
         service, version = rollout.service, rollout.bindings[target.secret.name].current
@@ -55,7 +62,7 @@ def quarantine_on_first_task_failure(
         ):
             continue  # a job fails for many reasons, and the server's verdict is better evidence
         else:
-            # no rollout can try it again
+            # No rollout can try the version on a job again, so this verdict is a failure at once.
             by, failure = QuarantineCause.FAILURE, _job_failure(rollout, version)
         if failure and _has_rollback_target(rollout, version):
             at = timestamp(context.now)
@@ -101,7 +108,7 @@ def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
 
 
 def _job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
-    """Return how a job has failed on a version; None if it has succeeded, or still may."""
+    """Describe how a job has failed on the version; None if it has succeeded, or still may."""
     history, having = rollout.history, [version.id]
     if not any(
         history.tasks_with_outcome(
@@ -117,7 +124,7 @@ def _job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
 
 
 def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
-    """Return how a service fails on a version; None while it may still come up."""
+    """Describe how a server fails on the version; None while the server may still come up."""
     service, observed, context = rollout.service, rollout.observed, rollout.context
     if version.finished_rollout_to(service.id):
         return None  # it had a rollout, which has its own verdict
@@ -141,12 +148,14 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
 
 
 def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether Swarm makes further attempts, and replaced tasks only soon after the scale-up.
+    """Return whether crashes after a scale-up may only mean that the database is still starting.
 
-    A task's creation dates the end of its predecessor, which a short task history has forgotten.
+    That is so if Swarm still retries, and no task has crashed or been created after
+    ``DATABASE_START_GRACE``. A new task counts because it shows that its predecessor ended, which a
+    short task history may have forgotten.
     """
     if not version.is_rolling_to(rollout.service.id):
-        return False  # a deploy has brought it
+        return False  # the version came with a deploy, not before a scale-up
     history = rollout.history
     due_at = rollout.service.written + DATABASE_START_GRACE
     if history.has_no_live_task() or any(history.tasks_with_outcome(CRASH_OUTCOMES, after=due_at)):
@@ -155,7 +164,10 @@ def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion
 
 
 def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> str | None:
-    """Return how a server fails on the version that it got at 0; None while it may come up."""
+    """Describe how a server fails on the version that it got while scaled to 0.
+
+    Return None while the server may still come up.
+    """
     observed = rollout.observed
     if not rollout.history.blames_version(version.id, 0.0, rollout.context.now):
         return None
@@ -167,9 +179,10 @@ def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> s
 def quarantine_failed_alias_version(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine a failed version for all services if some of them keep the alias on it.
+    """Quarantine a failed version for all services if the alias still holds that version.
 
-    They have no reason of their own to leave it, and each deploy would bring the failure back.
+    Other services that use the alias have no reason of their own to leave it, so the alias could
+    not be switched. Each deploy would then give the failed version to the failing service again.
     """
     staying = {}
     for rollout in rollouts:

@@ -1,4 +1,9 @@
-"""Decides how far the services of a secret have proved its newest version (I16)."""
+"""Decides how far the services of a secret have proved its newest version (I16).
+
+Say that `tls_v2` has two files: `web` uses the first, and only a job uses the second. Once `web`
+has baked on it, `tls_v2` is *partly proved*, because no rollout can prove more. It is *proved*, and
+becomes good, only when a task has worked with the second file too.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,11 @@ from bridge.model.stored.secret_version import SecretVersion
 def proved_version(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
-    """Return the newest version once each file has run, and all that can try it are done."""
+    """Return the secret's newest version if it can be marked good now; otherwise None.
+
+    Every service must have baked on the version without failing since, apart from jobs and services
+    that no node takes. A task must also have run with each of the version's files that is in use.
+    """
     newest = _newest_candidate(target, context)
     if newest is None:
         return None
@@ -41,10 +50,11 @@ def proved_version(
 def partly_proved_version(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
-    """Return the newest version if all servers have baked on it, and no rollout can prove more.
+    """Return the newest version if all servers have baked on it, but rollouts cannot prove it.
 
-    That is so if only jobs, or services without replicas or a node, take one of its files. It is
-    also so if deploys keep cutting a proof short, which they do until the alias has the version.
+    That is so if one of its files is used only by jobs, or by services without replicas or without
+    a node. It is also so if deploys keep replacing a service's tasks before they prove the version,
+    which goes on until the alias has the version. Otherwise return None.
     """
     newest = _newest_candidate(target, context)
     if newest is None:
@@ -120,7 +130,7 @@ def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) 
     service, context = rollout.service, rollout.context
     binding = rollout.bindings[version.secret]
     ids = {ref.secret_id for ref in binding.files.references}
-    # by a deploy: its proof stands
+    # If a deploy has sent the service back to the alias, its finished rollout still counts.
     is_back_on_alias = binding.on_alias and version.finished_rollout_to(service.id)
     if (ids != {version.id} and not is_back_on_alias) or version.is_rolling_to(service.id):
         return False

@@ -1,7 +1,8 @@
 """Derives the ``RolloutStatus`` of a service from its spec, tasks and records.
 
-A rollout is observed, not awaited. Its record is written before the update, and stays open until
-the service has converged, baked and proved the version. Each cycle asks, in this order:
+The bridge never blocks on a rollout. It writes a roll record, a label on the version, before the
+update. That record, and so the rollout, is *open* until the service has converged, baked and proved
+the version. Each cycle asks, in this order:
 
 1. Has Swarm, an operator or a deploy undone a rollout? Its versions then get their verdict.
 2. Is a rollout open? It is being rolled back, is blocked, has failed, bakes, or progresses.
@@ -52,7 +53,7 @@ _Changes = Sequence[SecretChange]
 def assess_service(
     service: Service, bindings: Mapping[str, Binding], context: Context
 ) -> ServiceRollout:
-    """Return a service with its status and findings, and the verdict on any failure."""
+    """Return a new ``ServiceRollout`` with the service's status, findings and any verdicts."""
     changes = _open_changes(service, bindings)
     observed = observe_service(
         service, context, baseline_expires=_is_baseline_expiring(changes, bindings)
@@ -79,7 +80,7 @@ def assess_service(
 
 
 def _open_changes(service: Service, bindings: Mapping[str, Binding]) -> tuple[SecretChange, ...]:
-    """Return the versions in the spec that have an open roll record."""
+    """Return the versions in the spec whose rollout to the service has not finished."""
     changes = []
     for binding in bindings.values():
         version = binding.current
@@ -89,7 +90,7 @@ def _open_changes(service: Service, bindings: Mapping[str, Binding]) -> tuple[Se
 
 
 def _is_baseline_expiring(changes: _Changes, bindings: Mapping[str, Binding]) -> bool:
-    """Return whether a rollback would return to a credential that services must leave now."""
+    """Return whether a rollback would return to a credential that is expiring or invalid."""
     for change in changes:
         urgent = bindings[change.secret].target.urgent
         if not change.record.baseline_ids.isdisjoint(urgent):
@@ -119,7 +120,10 @@ def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
 
 
 def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
-    """Hold a service whose read was inconsistent, and conclude nothing from its tasks."""
+    """Hold all secrets of a service that changed while it was being read; return its status.
+
+    Its spec and its tasks may not match, so nothing is concluded from the tasks.
+    """
     now = rollout.context.now
     message = "the service has just changed, so the bridge checks it again in a moment"
     for binding in rollout.bindings.values():
@@ -136,7 +140,10 @@ def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
 
 
 def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
-    """Return the status of a service whose read was consistent."""
+    """Judge the service's rollouts and health, report the findings, and return its status.
+
+    The service must not have changed while it was being read.
+    """
     service = rollout.service
     rollout.wake += rollout.observed.wake
     records.record_skipped_rollouts(rollout)
@@ -228,9 +235,10 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
 
 
 def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
-    """Return whether a worker's exit has paused a deploy's update, and that holds up a rotation.
+    """Return whether Swarm paused a deploy for a worker's normal exit, and so delays a rotation.
 
-    Until the update is resumed, no version bakes, and the former one remains a rollback target.
+    Until the deploy's update is resumed, no version bakes, and the former version remains a
+    rollback target.
     """
     service, context = rollout.service, rollout.context
     if service.update != UpdateState.PAUSED or not blamed_task_exited_regularly(
@@ -244,7 +252,10 @@ def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
 
 
 def _is_recovering(rollout: ServiceRollout) -> bool:
-    """Return whether missing tasks are on their way; Swarm may report completion before that."""
+    """Return whether the missing tasks are still starting, and are not overdue.
+
+    Swarm may report an update as completed before its tasks are up.
+    """
     if not rollout.lacks_tasks_outside_update:
         return False
     is_in_time = rollout.context.now < rollout.overdue_at or rollout.is_scaling_up
@@ -266,8 +277,8 @@ def _phase_at_rest(rollout: ServiceRollout) -> Phase:
 def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     """Return the status of a service with an open rollout.
 
-    Changes that are about to be rolled back are not judged again. The others are, because that
-    rollback may be paused, and it excuses no other failure.
+    Changes that are about to be rolled back are not judged again. The service's other changes are
+    still judged, because the rollback may be paused, and does not excuse their failure.
     """
     status, bindings = rollout.status, rollout.bindings
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
@@ -292,14 +303,15 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
 
 
 def _without_already_baked(rollout: ServiceRollout, changes: _Changes) -> list[SecretChange]:
-    """Leave out the changes that lacked only their proof when another secret's update came.
+    """Leave out the changes that had baked, but were not yet proved, when a later update came.
 
-    That update is rolled back first. They get a verdict if the service then goes on failing.
+    The later update is the likelier cause of a failure, so it is rolled back first. The changes
+    left out get a verdict if the service still fails after that.
     """
     settings = rollout.context.rollout
     latest = max(rollout.status.changes, key=lambda change: change.record.index).record
     has_proof = settings.health_proof_outlasts_bake(rollout.service.unhealthy_after)
-    # A health stop is what their proof was waiting for.
+    # A failed health check is what their proof was meant to detect, so it counts against them.
     tasks = rollout.observed.progress.starts.tasks
     was_stopped = any(task.exited_with_0 or task.was_unhealthy for task in tasks)
     if latest.back or was_stopped or not has_proof:
@@ -316,7 +328,11 @@ def _has_baked_despite_quarantine(rollout: ServiceRollout) -> bool:
 
 
 def _is_rejected_update_running(rollout: ServiceRollout) -> bool:
-    """Return whether Swarm still rolls out what an operator or another service rejected (I7)."""
+    """Return whether Swarm is still rolling out a version that is due to be rolled back (I7).
+
+    An operator, or a failure on another service, has rejected the version. Return False if the
+    update has failed on this service too, unless an operator has rolled back all of its versions.
+    """
     changes = rollout.status.changes
     by_operator = all(change.version.rolled_back for change in changes)
     has_failed = not by_operator and bool(_failure_message(rollout, changes))
@@ -324,7 +340,7 @@ def _is_rejected_update_running(rollout: ServiceRollout) -> bool:
 
 
 def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:
-    """Return the status of a service that cannot leave a quarantined version."""
+    """Return the status of a service on a quarantined version that has no rollback target."""
     status = rollout.status
     if status.baked_at is not None and not _failure_message(rollout, changes):
         return _report_baking(rollout, changes, status.baked_at)  # it is recovering on that version
@@ -339,17 +355,24 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
 
 
 def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
-    """Return whether all tasks have exited with 0, and none was up before the rollout either."""
+    """Return whether a service without a ``kind`` may be a job that has finished.
+
+    That is so if all its tasks have exited with 0, and the service was not running steadily before
+    the rollout either.
+    """
     service = rollout.service
     if service.configured_kind is not None or not service.completed:
         return False
     if verdict.crashed_before_update(rollout, changes):
-        return True  # the update may have met one of its failing attempts while that ran
+        return True  # it may have looked healthy only because a failing attempt was running
     return all(change.record.untried or change.record.unhealthy for change in changes)
 
 
 def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus | None:
-    """Record a rollout that is blocked or has failed; return None while it may still succeed."""
+    """Record that the rollout is blocked or has failed, and return the resulting status.
+
+    Return None while the rollout may still succeed.
+    """
     service, observed = rollout.service, rollout.observed
     if _may_be_a_finished_job(rollout, changes):
         conditions.report_exited_service(rollout)  # no verdict: a rollback would run it again
@@ -358,7 +381,7 @@ def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStat
     latest = max(changes, key=lambda change: change.record.index)
     rollout.wake_updater = wake_updater_action(service, observed, latest.record.at)
     if observed.progress.runs.early:
-        rollout.wake_updater = None  # its runs are too short, so no further task should get it
+        rollout.wake_updater = None  # runs end too early, so no more tasks should get the version
     if rollout.wake_updater:
         return None  # the updater hangs on one task, and has not tried the others
 
@@ -397,7 +420,7 @@ def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
 
 
 def _exits_message(rollout: ServiceRollout) -> str:
-    """Return how the tasks have failed to stay up; empty if they have not."""
+    """Describe how the rollout's tasks have died or exited too early; empty if they have not."""
     watch, progress = rollout.observed.watch, rollout.observed.progress
     if watch.died or (watch.crashed_at and rollout.history.has_swarm_given_up()):
         return f"a task did not stay up on it{progress.error_suffix}"
@@ -413,7 +436,11 @@ def _exits_message(rollout: ServiceRollout) -> str:
 
 
 def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
-    """Return whether the death of a good task does not fail the rollout."""
+    """Return whether the rollout goes on although one of its new tasks has died.
+
+    That is so right after a scale-up. It is also so once the service has baked again, if its
+    versions are proven, or one of them is being retried for lack of a verdict.
+    """
     if any(change.record.untried for change in changes):
         # It was just scaled up, and its database may be starting too. Repeated crashes make the
         # version a suspect, as on a new service: see ``first_tasks``.
@@ -453,7 +480,11 @@ def _record_blocked(
 
 
 def _may_be_rollback_of_blocked(rollout: ServiceRollout, change: SecretChange) -> bool:
-    """Return whether another version has the latest block, and no retry has begun."""
+    """Return whether the change may be the rollback from another version's blocked rollout.
+
+    That is so if the service's latest blocked rollout is of another version, and is not being
+    retried.
+    """
     latest = records.latest_blocked_rollout(rollout)
     if latest is None:
         return False
@@ -462,7 +493,7 @@ def _may_be_rollback_of_blocked(rollout: ServiceRollout, change: SecretChange) -
 
 
 def _rollback_helps(service: Service, change: SecretChange, hindrance: StartObstacle) -> bool:
-    """Return whether a rollback can remove the cause of a block."""
+    """Return whether a rollback may let the service's tasks start again."""
     if not change.matches_task_template(service):
         return False  # somebody else changed the task template
     if change.record.untried:

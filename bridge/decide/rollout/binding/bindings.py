@@ -1,4 +1,4 @@
-"""Bindings: which version of a secret a service has, and which references should move.
+"""Bindings: which version of a secret a service has, and how its spec should change.
 
 References are matched by id and labels, never by prefix: ``db_vpn`` is not a version of ``db``.
 """
@@ -55,22 +55,24 @@ _REASON_BY_DELETION = {
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Binding:
-    """One secret of one service.
+    """The version of one secret that one service has, and the change that the service needs.
 
     Attributes:
         current: The version in the service's spec; None if it has a hand-made secret, or none.
         wanted: The version that the service should have.
         files: The service's references, and how they differ from the configuration.
         swap: The references that should move; None if none should, or none can.
-        hold: The reason why they cannot move.
+        hold: The reason why the references cannot move, if any.
         back: The released field behind ``is_rollback`` and ``rollback_reason``; read those.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
         ends: A warning that the engine will stop expanding the file as a template; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
         damage: What keeps the spec from working; None if nothing is known to.
-        is_repair: Whether ``wanted`` mends that damage, and is nothing new to the service.
-        repair: The change to the last good version, which takes this one's place if it is held.
+        is_repair: Whether ``wanted`` mends that damage with a good version, or with a value that
+            the service already has or has baked on.
+        repair: The fallback if this change is held: a change to the last good version, or the
+            retry of a version that may end an outage.
         postponed: The held change to a newer version, if this rollback or repair takes its place.
         may_end_outage: Whether no task stays up, and ``wanted`` has failed without a verdict.
     """
@@ -134,7 +136,10 @@ class Binding:
 
     @property
     def credential_may_be_lost(self) -> bool:
-        """Whether the credential in the spec awaits a lookup, which comes within seconds."""
+        """Whether the credential in the spec may be gone from Vault, pending another lookup.
+
+        That lookup comes within seconds.
+        """
         hold = self.target.unproven.get(self.current.id) if self.current else None
         return hold is not None and hold.reason == Reason.LOOKING_AGAIN
 
@@ -147,7 +152,7 @@ class Binding:
 
     @property
     def has_lost_file(self) -> bool:
-        """Whether the service has lost the file: by a stack deploy, or with its Docker secret."""
+        """Whether a deploy has taken the file from the spec, or its Docker secret was removed."""
         if self.files.references:
             return self.names_removed_secret
         service_id = self.service.id
@@ -175,7 +180,7 @@ class Binding:
 
     @property
     def candidate(self) -> SecretVersion | None:
-        """The version that the service moves forward to, unless that is already good."""
+        """The wanted version, if this change rolls forward to one that is not yet good."""
         if not self.swap or self.is_rollback:
             return None
         if self.wanted is None or self.wanted.is_rollout_complete:
@@ -275,9 +280,10 @@ def _services_using(
 def _hold_if_guard_forbids(
     binding: Binding, files: tuple[FileFields, ...], context: Context
 ) -> Binding:
-    """Hold new or changed files that a guard would refuse, with the service's whole update (I8).
+    """Return the binding with a hold if the guard would refuse its new or changed files.
 
-    The rules allow every swap between versions, and every rollback to a recorded baseline.
+    The guard would refuse the service's whole update, and so hold up its other secrets (I8). It
+    allows every swap between versions, and every rollback to a recorded baseline.
     """
     swap = binding.swap
     if (
@@ -305,7 +311,11 @@ def _hold_if_guard_forbids(
 def _with_repair(
     binding: Binding, files: ServiceFiles, entries: tuple[FileFields, ...], context: Context
 ) -> Binding:
-    """Mark the change of a broken spec as its repair, or else add one to the last good version."""
+    """Return the binding of a broken spec, with the change that repairs the spec.
+
+    If the wanted version is itself a repair, set ``is_repair``. Otherwise set ``repair`` to a
+    change to the last good version, if there is one, for the case that the wanted version is held.
+    """
     current, wanted, swarm = binding.current, binding.wanted, context.swarm
     if (
         binding.names_removed_secret
@@ -328,7 +338,11 @@ def _with_repair(
 
 
 def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context) -> Binding:
-    """Mark the change that may end an outage, or add one for the case that this one is held."""
+    """Return the binding with the retry of a failed version that may end the service's outage.
+
+    If that version is the wanted one, set ``may_end_outage``. Otherwise put the retry into
+    ``repair``, for the case that the wanted version is held.
+    """
     service, target = binding.service, binding.target
     if binding.is_rollback or binding.repair:
         return binding
@@ -372,7 +386,10 @@ def _with_alias_state(binding: Binding, context: Context) -> Binding:
 
 
 def _unknown_aliases(target: SecretTarget, context: Context) -> list[Alias]:
-    """Return the configured aliases that hold no known version. Their services get a version."""
+    """Return the configured aliases whose content matches no known version.
+
+    The services that use them are rolled to a version.
+    """
     swarm, secret = context.swarm, target.secret
     aliases = swarm.aliases_of(context.instance, secret.name) if secret.aliases else ()
     configured = (alias for alias in aliases if (alias.file, alias.name) in secret.aliases)
@@ -387,7 +404,7 @@ def _bind(
     swarm: SwarmView,
     apply_fields: bool,
 ) -> Binding:
-    """Return the binding of a service that is rolled back, stays, or moves forward."""
+    """Return the binding that says whether a service rolls back, stays, or rolls forward."""
     references = service.references_to(own)
     ids = {ref.secret_id for ref in references}
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
@@ -417,7 +434,11 @@ def _bind(
 def _keeps_present_version(
     current: SecretVersion, wanted: SecretVersion | None, target: SecretTarget, service: Service
 ) -> bool:
-    """Return whether a service should have its present version instead of ``wanted``."""
+    """Return whether ``current`` takes the place of ``wanted`` as the service's wanted version.
+
+    That is so while ``current`` is a suspect that is being tried alone, and if ``wanted`` is only
+    the newest version that an adoption's quarantine leaves to the service.
+    """
     if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
         return True  # any write would replace the suspect's one try
     if wanted is None or wanted is target.mirrors[0] or current not in target.mirrors:
@@ -433,7 +454,11 @@ def _keeps_present_version(
 def _has_only_version(
     version: SecretVersion, ids: set[str], files: ServiceFiles, swarm: SwarmView
 ) -> bool:
-    """Return whether a service with the versions ``ids`` has no other, nor an unknown alias."""
+    """Return whether the service's references to the secret all lead to ``version``.
+
+    ``ids`` are the ids of the versions in its spec. Return False if the spec names an alias of
+    unknown content, or a removed Docker secret whose file is still available.
+    """
     if any(ref.file in version.available_files for ref in dangling_references(files, swarm)):
         return False  # an alias has the bytes of the Docker secret that is gone
     has_unknown = any(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references)
@@ -441,7 +466,11 @@ def _has_only_version(
 
 
 def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
-    """Leave a service where it is if the wanted version is withheld (I15); else return None."""
+    """Return a binding without a change if the wanted version is withheld (I15).
+
+    Return None if the version is not withheld, or if the service already has the files that it
+    needs from that version.
+    """
     target, service = binding.target, binding.service
     why = target.why_withheld(wanted)
     if why is None:
@@ -485,7 +514,11 @@ def _bind_forward(
 
 
 def _needs_file_update_now(files: ServiceFiles, version: SecretVersion, apply_fields: bool) -> bool:
-    """Return whether a service that has the version is updated at once for its files."""
+    """Return whether a service that already has the version needs an update for its files now.
+
+    It does if it lacks a file that the version has, or if an operator has asked to apply changed
+    file fields.
+    """
     if files.changes and apply_fields:
         return True  # an operator has requested it
     if not version.file:
@@ -559,9 +592,9 @@ def _bind_rollback(
 
 
 def fallback_rollback(binding: Binding, swarm: SwarmView) -> Binding | None:
-    """Return the rollback that would be due without the newer versions.
+    """Return the rollback to make instead if the service's change to a newer version is held.
 
-    None unless the service has failed on its version, and has a rollback target.
+    Return None unless the service has failed on its present version, and has a rollback target.
     """
     service, target, current = binding.service, binding.target, binding.current
     if (
@@ -584,7 +617,11 @@ def fallback_rollback(binding: Binding, swarm: SwarmView) -> Binding | None:
 
 
 def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:
-    """Hold for a file in the way, or for a newer secret that may be a version without labels."""
+    """Return the hold if another Docker secret is in the way of the wanted version; else None.
+
+    Another secret may occupy the file's name. Or the service may have a Docker secret without the
+    bridge's labels that is newer than ``wanted``, and so may hold a newer value.
+    """
     if binding.files.hold or binding.target.current == wanted.identity:
         return binding.files.hold
     own = {version.id for version in binding.target.all_versions}
@@ -603,7 +640,10 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
 
 
 def _templating_warning(binding: Binding, version: SecretVersion | None, swarm: SwarmView) -> str:
-    """Warn if a plain file replaces a template; ``version`` is None until it is created."""
+    """Return a warning if a plain file will replace a template; otherwise an empty string.
+
+    ``version`` is None if the next version has not been created yet.
+    """
     created = swarm.secret_by_id.get(version.id) if version else None
     driver = (created or binding.target.secret.content).template_driver
     for ref in binding.files.references:

@@ -1,4 +1,8 @@
-"""Recognises a spec that cannot run, and lists the versions that may repair it."""
+"""Recognises a broken service spec, and lists the versions that may repair it.
+
+Say that a deploy of an old stack file gives `api` the retired `db_v1` while `db_v3` waits for
+approval. The spec is damaged, and the last good version, `db_v2`, can repair it without waiting.
+"""
 
 from __future__ import annotations
 
@@ -68,10 +72,11 @@ def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference
 
 
 def forgotten_version_ids(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
-    """Yield the ids of removed versions that have left no labels, and that unlisted services name.
+    """Yield the ids of removed versions that unlisted services still name, and no label records.
 
-    Only its references tie such a service to the secret, so it would fail unnoticed. A name alone
-    proves nothing: the service must have had another version.
+    A service that the configuration does not list is tied to the secret only by its references, so
+    it would fail unnoticed. A matching name alone proves nothing: the service must also have had
+    another version of the secret.
     """
     service_ids: set[str] = set()
     for version in target.all_versions:
@@ -100,7 +105,7 @@ def has_failure_loop_to_report(service: Service, context: Context) -> bool:
 def _is_back_on_hand_made_secret(
     service: Service, target: SecretTarget, files: ServiceFiles, swarm: SwarmView
 ) -> bool:
-    """Return whether a service without a version is back on the hand-made secret that it left."""
+    """Return whether a service is back on a hand-made secret that a good version had replaced."""
     if all(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references):
         return False  # deploys are expected to name the alias
     version, _ = last_rollout(service, target)
@@ -125,7 +130,11 @@ def _had_file(service: Service, target: SecretTarget) -> bool:
 def repair_versions(
     service: Service, target: SecretTarget, current: SecretVersion | None
 ) -> Iterator[SecretVersion]:
-    """Yield the versions that are nothing new to a service, and not withheld (I15); best first."""
+    """Yield the versions that may repair a service's spec, best first.
+
+    They are its present version, the good versions, and those on which it has baked. Withheld
+    versions are left out (I15).
+    """
 
     def may_have(version: SecretVersion) -> bool:
         facts = replace(target.facts_of(version), service_id=service.id)

@@ -1,7 +1,9 @@
 """Remembers the retired version to which an operator has rolled a service back.
 
-In the spec it looks like a stale deploy. Swarm shows `docker service rollback` only until the next
-write of the service, and `resume` drops the quarantine, so a label keeps the fact.
+Say that an operator runs `docker service rollback api`, which returns to the retired `db_v1`. The
+spec now looks as if an old stack file had been deployed, which the bridge would repair. Swarm shows
+the rollback only until the next write of the service, and `resume` drops the quarantine. So a label
+on `db_v1` records the operator's choice.
 """
 
 from __future__ import annotations
@@ -41,13 +43,16 @@ def _spec_shows_manual_rollback(
         return False  # only an operator's rollback leaves a previous spec
     for left in target.all_versions:
         if left.id in service.previous and left.id != version.id:
-            # Whoever undoes a repair gets what a stale deploy has named, and has not chosen that.
+            # Undoing a repair restores the version of a stale deploy, which is nobody's choice.
             return not left.only_undid_drift(service.id)
     return False
 
 
 def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Mark the retired versions that operators chose, for as long as the spec has them."""
+    """Label each retired version to which an operator has rolled a service back.
+
+    Drop the label once the service's spec no longer has that version.
+    """
     swarm = context.swarm
     for version in target.all_versions:
         for service in swarm.services_by_secret.get(version.id, ()):

@@ -1,4 +1,4 @@
-"""The steps for a file that deploys take from a service, and that the bridge puts back."""
+"""Advice for a secret that deploys keep removing from a service, and the bridge keeps restoring."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from bridge.model.swarm.service import Reference
 
 
 def why_service_gets_secret(binding: Binding) -> AskedBy:
-    """Return why a service gets the secret."""
+    """Return whether the configuration, a service label or only the spec asks for the secret."""
     mappings = (m for m in binding.target.secret.services if m.service == binding.service.name)
     return next((mapping.asked_by for mapping in mappings), AskedBy.REFERENCE)
 
 
 def steps_for_restored_file(binding: Binding) -> Steps:
-    """Return the steps that let deploys keep the secret, and those that take it away for good."""
+    """Return the advice for both ways out: keep the secret in deploys, or remove it for good."""
     first, *others = _steps_to_take_away(binding)
     take_away = (replace(first, when="the service is to lose the secret", then=False), *others)
     if not binding.service.stack:
@@ -32,7 +32,7 @@ def steps_for_restored_file(binding: Binding) -> Steps:
 
 
 def _steps_to_take_away(binding: Binding) -> list[Step]:
-    """Return the steps after which a service neither has a secret, nor knows a valid value."""
+    """Return the advice to take the secret from the service for good, and replace its value."""
     name, service = binding.name, binding.service
     steps = []
     asked_by = why_service_gets_secret(binding)
@@ -54,7 +54,7 @@ def _steps_to_take_away(binding: Binding) -> list[Step]:
 
 
 def _steps_to_keep(binding: Binding, when: str) -> Steps:
-    """Return the lines that a stack's file lacks, in YAML's flow style."""
+    """Return the advice to add the secret to the stack file, with the YAML to add."""
     secret, files = binding.target.secret, binding.files
     names = {**secret.names, **dict(secret.aliases)}  # `alias: true` gives the plain names
     entries, sources = [], []

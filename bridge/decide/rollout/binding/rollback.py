@@ -1,8 +1,11 @@
-"""The rollback target: where a service goes when it must leave its version.
+"""Chooses the rollback target for a service that must leave its version.
 
-No PreviousSpec is needed: Swarm's own rollback leaves none, and any write replaces it. The baseline
-is the references in the roll record. A retired or expired credential is never a target, nor is a
-version that was destroyed or declared unused (I15).
+Say that `api` was rolled from `db_v1` to `db_v2`, and fails. The roll record on `db_v2` holds the
+former references, the baseline, so `api` returns to `db_v1`. Swarm's PreviousSpec is not used:
+Swarm's own rollback clears it, and any write replaces it.
+
+A retired or expired credential is never a rollback target, nor is a version that was destroyed or
+declared unused (I15).
 """
 
 from __future__ import annotations
@@ -49,7 +52,8 @@ class Rollback:
     Attributes:
         why: The reason why the service must leave its version.
         version: The rollback target, if that is a version.
-        restore: The recorded references. The engine keeps tasks only if their whole spec returns.
+        restore: The recorded references, to be restored exactly. The engine keeps the old tasks
+            only if the spec equals theirs again.
     """
 
     why: str
@@ -79,7 +83,7 @@ class _RollbackInput:
         )
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
-        """Return the facts about a version as this service's rollback target."""
+        """Return the facts that decide whether this service may be rolled back to a version."""
         record = self.current.open_record(self.service_id)
         was_baseline = record is not None and version.id in record.baseline_ids
         return replace(
@@ -96,9 +100,11 @@ def referenced_version_ids(references: References | None) -> frozenset[str]:
 
 
 def _usable_baseline(case: _RollbackInput) -> References | None:
-    """Choose the recorded references, unless the service or an operator has rejected them since.
+    """Return the references from before the rollout, if the service may return to them.
 
-    An empty tuple is a target too: the service had no file before the rollout.
+    Return None if their version has since been blamed for a failure of the service, was rolled back
+    by an operator, or is withheld. An empty tuple is a valid target: the service had no file before
+    the rollout.
     """
     target = case.target
     record = case.current.open_record(case.service_id)
@@ -119,7 +125,10 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
 
 
 def _restorable_references(recorded: References, case: _RollbackInput) -> References | None:
-    """Return recorded references as the engine accepts them now; None if they are no way back."""
+    """Return the recorded references, each pointing to a Docker secret that still exists.
+
+    Return None if that is impossible, or if restoring them would not change the spec.
+    """
     references = tuple(_existing_reference(ref, case.swarm) for ref in recorded)
     ids = {reference["SecretID"] for reference in references}
     if not all(map(case.swarm.exists, ids)):
@@ -130,9 +139,10 @@ def _restorable_references(recorded: References, case: _RollbackInput) -> Refere
 
 
 def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
-    """Point a recorded reference to a removed Docker secret at another one with the same bytes.
+    """Return the reference, redirected to a copy of the bytes if its Docker secret was removed.
 
-    That is the version after a switch of its alias, and the alias after a removal of the version.
+    The copy is the version's own Docker secret if an alias was switched, and the alias if the
+    version was removed.
     """
     secret_id = reference["SecretID"]
     version = swarm.version_by_id.get(reference.get(VERSION_ID_KEY, secret_id))
@@ -155,7 +165,10 @@ def _baseline_missing_in_vault(case: _RollbackInput) -> References | None:
 
 
 def _running_version(case: _RollbackInput) -> SecretVersion | None:
-    """Choose a version that tasks still run on: any other needs new tasks, which cannot start."""
+    """Choose an older version that tasks still run on.
+
+    The rollout is blocked, so the new tasks that any other version needs could not start.
+    """
     tasks = case.swarm.tasks_by_service.get(case.service_id, ())
     for version in case.older_usable_versions():
         if any(task.running and version.id in task.secret_ids for task in tasks):
@@ -189,9 +202,10 @@ def _newest_allowed(case: _RollbackInput) -> SecretVersion | None:
 
 
 def _good_version_service_failed_on(case: _RollbackInput) -> SecretVersion | None:
-    """Choose a good version on which only the service was at fault.
+    """Choose a good version whose failure was blamed on the service, not on the version.
 
-    Swarm may take the bridge's rollback for a failed update, and return to the version that failed.
+    This is needed when Swarm takes the bridge's rollback for a failed update, and returns the
+    service to the version that failed first.
     """
     current = case.current
     mark = current.quarantine_for(case.service_id)
@@ -230,9 +244,9 @@ TARGET_RULES_WHEN_QUARANTINED: _Rules = (
 def rollback_target(
     service: Service, target: SecretTarget, current: SecretVersion, swarm: SwarmView
 ) -> Rollback | None:
-    """Return the rollback that is due, by the first rule that has a target.
+    """Return the rollback that the service needs; None if it may stay, or roll forward.
 
-    None if the service may stay, or move forward.
+    The first rule that finds a rollback target decides. If none does, the result has no target.
     """
     block, mark = current.block_for(service.id), _quarantine_to_follow(current, service, target)
     if not (block or mark) or current not in target.mirrors:
@@ -304,9 +318,10 @@ def _first_match(rules: _Rules, case: _RollbackInput, why: str) -> Rollback | No
 
 
 def _may_move_forward(case: _RollbackInput) -> bool:
-    """Return whether the service has a newer version to go to, or may stay on its own.
+    """Return whether the service needs no rollback, as it may have its version or a newer one.
 
-    It may stay if it has returned to that version after an operator's rollback failed.
+    It may keep a quarantined version if it returned to that version because an operator's rollback
+    failed.
     """
     newest = _newest_allowed(case)
     newer = (
@@ -318,7 +333,10 @@ def _may_move_forward(case: _RollbackInput) -> bool:
 
 
 def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
-    """Return whether a suspect's one try is running; any write would replace that update."""
+    """Return whether the version is a suspect whose one try alone on the service is running.
+
+    Any further update of the service would replace that try.
+    """
     mark = version.quarantine_for(service_id)
     return bool(
         mark
@@ -329,9 +347,10 @@ def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
 
 
 def awaits_verdict_on_suspect(version: SecretVersion, service: Service) -> bool:
-    """Return whether a suspect is being tried alone, and that can still end in a verdict.
+    """Return whether a suspect is being tried alone, and the try can still give a verdict.
 
-    Once somebody has changed the service, no failure counts. A newer version must not wait for one.
+    Once somebody else has changed the service, a failure no longer counts against the suspect. A
+    newer version must then not wait for the verdict.
     """
     record = version.open_record(service.id)
     is_intact = record is not None and service.matches_template_hash(record.frame)
@@ -341,7 +360,7 @@ def awaits_verdict_on_suspect(version: SecretVersion, service: Service) -> bool:
 def no_rollback_target_message(
     service: Service, target: SecretTarget, current: SecretVersion, why: str
 ) -> str:
-    """Explain that a service has no rollback target."""
+    """Return the message for a service that must leave its version, but has no rollback target."""
     message = f"{current.docker_name} is set aside ({why}), and there is no other version"
     for version in target.mirrors:
         mark = version.asides.get(service.id)
@@ -368,7 +387,10 @@ def steps_without_rollback_target(
 
 
 def may_fail_on_any_version(service_id: str, target: SecretTarget, version: SecretVersion) -> bool:
-    """Return whether a service has failed on a version, and may well fail on any other."""
+    """Return whether the service failed on this version, but may itself be at fault.
+
+    Another version would then probably fail too.
+    """
     mark = version.asides.get(service_id)
     if mark is None or mark.by not in FAILURE_CAUSES:
         return False
@@ -394,7 +416,10 @@ def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> Se
 
 
 def step_back_to_former_version(target: SecretTarget, service_id: str) -> Step | None:
-    """Return the step back to a service's former version, if `resume` would release a newer one."""
+    """Return the advice to undo an operator's rollback with `rollback --to` the former version.
+
+    That advice is needed if `resume` would also release a newer version. Otherwise return None.
+    """
     good = (v for v in target.rolled_back if v.is_rollout_complete and not target.why_withheld(v))
     former = target.version_before_rollback(service_id) or next(good, None)
     if former is None:

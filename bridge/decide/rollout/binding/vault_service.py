@@ -1,7 +1,11 @@
-"""After a failed rollout has sealed Vault, only an operator starts the next one of its service.
+"""Holds further updates of Vault's own service after a failed rollout has sealed Vault.
 
-The outage is noted on the version, since the next try comes after the unseal, and perhaps from
-another bridge. No answer counts as a seal: Swarm takes an unhealthy task's name out of DNS.
+Say that `vault` runs in the swarm, fails on a new certificate, and comes back sealed. Another try
+would seal it again, so the next update waits for an operator.
+
+A label on the version records the outage, since the next try would come after the unseal, and
+perhaps from another bridge. An unreachable Vault counts as sealed, because Swarm takes an unhealthy
+task's name out of DNS.
 """
 
 from __future__ import annotations
@@ -23,7 +27,10 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import SEALED
 
 SEAL_WINDOW_AFTER_FAILURE = 600.0
-"""Seconds after a failure in which an outage counts: the rollback restarts the service too."""
+"""Seconds after a failed rollout in which an outage of Vault is still put down to that rollout.
+
+The rollback restarts Vault too.
+"""
 
 _BindingsByService = Mapping[str, Mapping[str, Binding]]
 
@@ -37,7 +44,7 @@ _STEPS = (
 
 
 def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[Annotate]:
-    """Label the versions during whose rollout to a Vault server Vault does not answer."""
+    """Label each version that is being tried on a Vault server while Vault does not answer."""
     for service, bindings in _vault_services(bound, context):
         if not any(_is_vault_unreachable(binding, context) for binding in bindings.values()):
             continue
@@ -54,7 +61,7 @@ def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[
 def hold_vault_service_after_seal(
     bound: _BindingsByService, context: Context
 ) -> dict[str, dict[str, Binding]]:
-    """Return the bindings, with their holds, of the services that wait for an operator."""
+    """Return the bindings, with holds added, of each Vault service that a rollout has sealed."""
     held = {}
     for service, bindings in _vault_services(bound, context):
         versions = (
@@ -96,7 +103,11 @@ def _is_being_tried(version: SecretVersion, service: Service, context: Context) 
 
 
 def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
-    """Hold any secret's change, even that of an expiring credential: each would restart Vault."""
+    """Return the binding with a hold, since any update would restart Vault and seal it again.
+
+    Even the replacement of an expiring credential is held. A rollback, the repair of a lost file,
+    and a later ``rotate`` are not.
+    """
     if binding.is_rollback or binding.has_lost_file:
         return binding  # Vault may not start at all without this change
     if binding.hold or _was_requested(binding, sealing):

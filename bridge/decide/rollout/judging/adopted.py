@@ -1,9 +1,10 @@
-"""Ends an adoption's quarantine once somebody has given the service that version.
+"""Lifts the quarantine that an adoption put on a version, once a service runs on that version.
 
 Say that ``pay`` had ``key_v2`` when ``key_v3`` was adopted as the current version. The adoption
 quarantines ``key_v3`` for ``pay``, so that moving in restarts nothing. Later a deploy gives ``pay``
-``key_v3``. The quarantine never rolls that back. It stays until the new tasks have stayed up, so
-that the bridge does not repeat a deploy which Swarm rolls back, and keeps ``key_v2`` in use.
+``key_v3``. This quarantine causes no rollback, but it remains until the new tasks have stayed up.
+If Swarm rolls the deploy back, the bridge therefore does not repeat it, and ``key_v2`` stays in
+use.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from bridge.model.swarm.service import UPDATE_IN_PROGRESS
 
 
 def lift_adoption_quarantines(rollout: ServiceRollout) -> None:
-    """Drop the adoption's quarantine of each version that the service has come to run on."""
+    """Lift the quarantine that an adoption put on a version, if the service now runs on it."""
     service = rollout.service
     for binding in rollout.bindings.values():
         target, current = binding.target, binding.current

@@ -1,4 +1,10 @@
-"""Writes and drops the labels that persist a rollout: roll records, quarantines and blocks."""
+"""Writes and drops the labels in which a version stores the state of its rollouts.
+
+- A *roll record* is written before a service's update, and holds the baseline. It is *open* until
+  the service has baked, and is then *closed*.
+- A *quarantine* keeps the version from one service, or from all.
+- A *block* says that the new tasks could not start. The rollout is retried with backoff.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +53,10 @@ REASON_BY_QUARANTINE_CAUSE = {
 
 
 def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
-    """Yield the records that must precede the next update, unless they are written (I10)."""
+    """Yield the label writes that must precede the service's next update (I10).
+
+    A roll record that is already stored with the same content is not written again.
+    """
     service, at = rollout.service, timestamp(rollout.context.now)
     latest = latest_blocked_rollout(rollout)
     run = usual_run_seconds(service, rollout.context, measure=_has_only_trusted_versions(rollout))
@@ -84,7 +93,10 @@ def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
 def _tries_including_this_one(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion
 ) -> UndecidedTries | None:
-    """Return a version's tries with the one that begins now."""
+    """Return the version's ``UndecidedTries``, counting the retry that this update begins.
+
+    If the update is no retry for lack of a verdict, return the stored tries unchanged.
+    """
     service = rollout.service
     tries = version.tries_on(service.id)
     if tries is None or not is_retry_without_verdict(binding):
@@ -99,7 +111,10 @@ def _tries_including_this_one(
 
 
 def is_retry_of_blocked_rollout(binding: Binding) -> bool:
-    """Return whether a change of a service with a blocked rollout counts as the retry of that."""
+    """Return whether a change counts as retrying the service's blocked rollout.
+
+    Every change does, except a rollback, and a repair that was not itself blocked.
+    """
     if not is_exempt_from(Gate.BLOCKED, binding):
         return True
     if binding.is_rollback or binding.wanted is None:
@@ -108,7 +123,10 @@ def is_retry_of_blocked_rollout(binding: Binding) -> bool:
 
 
 def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> RollRecord | None:
-    """Return the record of the rollout to a version, unless that is proved in this very cycle."""
+    """Return the roll record of a version that the service has yet to prove; otherwise None.
+
+    A version that the service proves in this cycle counts as proved.
+    """
     if version is None:
         return None
     service = rollout.service
@@ -121,7 +139,10 @@ def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> 
 def _new_record(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float, uptime: int
 ) -> RollRecord:
-    """Return a new record, which inherits the baseline of an unproven rollout that it replaces."""
+    """Return the roll record for the service's next update.
+
+    If the update replaces an unproven version, the record keeps the baseline of that version.
+    """
     service, swarm = rollout.service, rollout.context.swarm
     replaced = _unproven_record(rollout, binding.current)
     inherited = None
@@ -156,7 +177,10 @@ def _new_record(
 
 
 def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
-    """Return whether the next rollout inherits the baseline of an unproven one to this version."""
+    """Return whether the next rollout keeps the baseline in this unproven version's ``record``.
+
+    Otherwise the version itself becomes the baseline.
+    """
     if record.back:
         return False
     if record.untried and version.is_rollout_complete:
@@ -166,7 +190,10 @@ def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
 
 
 def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> bool:
-    """Return whether a service fails before its update, so that a failure will prove nothing."""
+    """Return whether the service is already failing before its update.
+
+    A failure after the update is then no evidence against the version.
+    """
     service, history, context = rollout.service, rollout.history, rollout.context
     interrupted = version.open_record(service.id)
     if interrupted and interrupted.unhealthy and (rollout.cut_short or history.is_down()):
@@ -183,12 +210,16 @@ def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: Sec
         return True
     if rollout.is_scaling_up:
         return False
-    # The harm that a version has done in a try that a deploy cut short must not excuse it.
+    # If this version made tasks exit before a deploy undid its rollout, the missing tasks are its
+    # own doing, and must not excuse it.
     return not (binding.on_alias and irregular_exits(service, version, context))
 
 
 def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
-    """Return whether no version in the spec is in doubt, and so may be why tasks exit."""
+    """Return whether no secret can be the reason why the service's tasks exit.
+
+    That is so without an open rollout, a due rollback, an invalid credential or a broken spec.
+    """
     if rollout.status.changes:
         return False
     return not any(
@@ -209,7 +240,7 @@ def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
 
 
 def has_lost_wanted_version(binding: Binding) -> bool:
-    """Return whether a service was given the wanted version, and lost it again."""
+    """Return whether the bridge gave the service the wanted version, and that was undone."""
     wanted, current, service_id = binding.wanted, binding.current, binding.service.id
     record = wanted.records.get(service_id) if wanted else None
     if wanted is None or record is None or wanted == current or record.skipped:
@@ -223,7 +254,7 @@ def has_lost_wanted_version(binding: Binding) -> bool:
 
 
 def reopen_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
-    """Resume a deferred rollout, now that the service has tasks to judge it by."""
+    """Reopen the roll record of a service that was updated at 0 replicas, and now has tasks."""
     service, version = rollout.service, change.version
     record = replace(change.record, at=timestamp(rollout.context.now), done="", unhealthy=False)
     record = replace(
@@ -237,7 +268,10 @@ def reopen_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange
 
 
 def close_record(rollout: ServiceRollout, change: SecretChange) -> None:
-    """Close a record, and drop the marks of earlier failures: the version has stayed up."""
+    """Mark a rollout as done, and drop the labels of the service's failures on that version.
+
+    For a job or a service at 0 replicas, the record also says that no task has tried the version.
+    """
     service, version = rollout.service, change.version
     deferred = service.is_job or not service.desired_tasks
     why = f"{service.name} runs it and has stayed up"
@@ -260,7 +294,7 @@ def close_record(rollout: ServiceRollout, change: SecretChange) -> None:
 
 
 def record_skipped_rollouts(rollout: ServiceRollout) -> None:
-    """Record a version as baked if the service has the same content from an earlier one."""
+    """Record a rollout as done without an update if the service already has the same bytes."""
     service, at = rollout.service, timestamp(rollout.context.now)
     for version in rollout.versions:
         if not version.unchanged or service.id in version.records:
@@ -275,7 +309,10 @@ def record_skipped_rollouts(rollout: ServiceRollout) -> None:
 
 
 def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
-    """Record that deploys leave no task the time to start, which `status` has not watched."""
+    """Note in the roll record that deploys keep replacing the new tasks before they are up.
+
+    Only the leader has watched that happen, so `status` needs the label to know it.
+    """
     record = version.open_record(rollout.service.id)
     if record and not record.starts_in_vain:
         put = {ROLL + rollout.service.id: replace(record, starts_in_vain=True).write()}
@@ -288,7 +325,7 @@ def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> No
 def drop_record_to_retry(
     rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str
 ) -> None:
-    """Drop a record, so that the version is rolled out again."""
+    """Drop the service's roll record, so that the version is rolled out to it again."""
     drop = frozenset({ROLL + rollout.service.id})
     rollout.notes.append(Annotate.for_version(version, reason=reason, why=why, drop=drop))
 
@@ -306,12 +343,13 @@ def quarantine(
     """Quarantine a version for the service, or with ``everywhere`` for all services.
 
     Args:
-        undecided: Whether it may be tried again, unless it gets a successor instead.
+        undecided: Whether the version may be tried again. A credential that the bridge can replace
+            with a new one is not.
         late: See ``UndecidedTries.is_late``.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
-    # A failure has them too, since the former version may yet fail as well.
+    # A ``FAILURE`` stores tries too, since the former version may yet fail as well.
     if (undecided or by == QuarantineCause.FAILURE) and not _can_issue_replacement(
         version, rollout
     ):
@@ -345,7 +383,10 @@ def _can_issue_replacement(version: SecretVersion, rollout: ServiceRollout) -> b
 def make_quarantine_final(
     rollout: ServiceRollout, version: SecretVersion, mark: Quarantine
 ) -> None:
-    """End the tries of a version that is set aside, whatever becomes of the service later."""
+    """Make a quarantine final, so that the version is not tried again automatically.
+
+    That holds even if the service fails later.
+    """
     service = rollout.service
     label = quarantine_label_name("" if version.is_quarantined_for_all else service.id)
     put = {label: replace(mark, tries=None, is_final=True).write()}
@@ -354,7 +395,7 @@ def make_quarantine_final(
 
 
 def undo_manual_rollback_mark(rollout: ServiceRollout, version: SecretVersion) -> None:
-    """Drop the quarantine of a manual rollback that was undone."""
+    """Lift the quarantine from `docker service rollback`, after a second rollback undid it."""
     why = f"an operator rolled {rollout.service.name} forward to it again"
     lift_quarantine(rollout, version, why)
 
@@ -370,11 +411,14 @@ def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -
 def mark_blocked(
     rollout: ServiceRollout, version: SecretVersion, cause: StartObstacle, *, back: bool
 ) -> None:
-    """Mark a rollout as blocked; ``back`` says whether the service is to be rolled back."""
+    """Label a version to say that the service's new tasks could not start.
+
+    ``back`` says whether the service is to be rolled back.
+    """
     service = rollout.service
     existing = version.block_for(service.id)
     if existing and existing.reason == cause.reason and (back or not existing.back):
-        # Already marked. A service that was to stay is not rolled back for getting tasks later.
+        # Already marked. If the label says to stay, getting tasks later causes no rollback.
         return
     if existing:
         tries = existing.tries
@@ -402,7 +446,7 @@ def mark_blocked(
 
 
 def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, BlockedRollout] | None:
-    """Return the service's latest block, with the version that has it."""
+    """Return the version and the label of the service's latest blocked rollout; else None."""
     blocks = [
         (version, mark)
         for binding in rollout.bindings.values()
@@ -413,7 +457,10 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
 
 
 def unblocking_fingerprint(rollout: ServiceRollout) -> str:
-    """Return a fingerprint of all that may unblock a service: nodes, spec and mappings."""
+    """Return a hash of the nodes, the service's spec and its entries in the configuration.
+
+    If the hash changes, blocked tasks may be able to start, so the rollout is retried sooner.
+    """
     service = rollout.service
     mappings = (m for binding in rollout.bindings.values() for m in binding.target.secret.services)
     files = (repr(mapping) for mapping in mappings if mapping.service == service.name)
@@ -444,9 +491,9 @@ def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -
 
 
 def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
-    """Return the end of the second in which the service's present versions last finished a bake.
+    """Return when the service last finished a bake on a version in its spec; else None.
 
-    Kept for programs that call it.
+    The time is the end of the second that the label gives. Kept for programs that call it.
     """
     times = []
     for version in rollout.versions:
@@ -459,7 +506,7 @@ def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
 def drop_abandoned_records(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Drop the open records of abandoned rollouts, which nothing will close."""
+    """Drop the open roll records of abandoned rollouts, which nothing would ever close."""
     if context.swarm.has_unparsed_objects:
         return  # an unreadable service may still need its record
     for version in target.all_versions:
@@ -477,10 +524,10 @@ def drop_abandoned_records(
 
 
 def _needs_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
-    """Return whether a service still needs its open record on a version.
+    """Return whether a service still needs its open roll record on a version.
 
-    The record also stays while Swarm may roll back to the version: without it, nobody would judge
-    that rollback.
+    It does while it has the version or should get it. The record also stays while Swarm may roll
+    back to the version, because the bridge could not judge that rollback without it.
     """
     if service.torn or version.id in service.secret_ids:
         return True
@@ -494,7 +541,7 @@ def _needs_record(service: Service, version: SecretVersion, target: SecretTarget
 def drop_obsolete_blocks(
     target: SecretTarget, rollouts: Sequence[ServiceRollout]
 ) -> Iterator[Annotate]:
-    """Drop the blocks of services that have since baked, or were blocked on a newer version."""
+    """Drop the ``blocked`` labels of services that have since baked, or have a newer block."""
     for version in target.all_versions:
         if not version.blocks:
             continue

@@ -1,10 +1,11 @@
-"""The further tries of a version that has no verdict, since the service fails without it too.
+"""Retries a version that has no verdict, because the service fails on the former version too.
 
-The database may be away, and the former password may be revoked by the time it is back. So:
+Say that `api` fails on `db_v2`, and still fails after its rollback to `db_v1`. The database may be
+down, and the password of `db_v1` may be revoked by the time it is back. So:
 
-- While no task stays up, the version is tried again after a short pause. Each try that fails
-  is rolled back as usual, so the two versions take turns.
-- Once the service has stayed up on the former value, an ordinary try gives the verdict.
+- While no task stays up, `db_v2` is tried again after a short pause. Each try that fails is rolled
+  back as usual, so the two versions take turns.
+- Once `api` has stayed up on `db_v1`, an ordinary try of `db_v2` gives the verdict.
 """
 
 from __future__ import annotations
@@ -32,10 +33,10 @@ FIRST_TRY_DELAY, SHORT_TRY_DELAY, MAX_TRY_DELAY = 30.0, 60.0, 600.0
 """Seconds from the start of one try to that of the next, while the service is down."""
 
 TRIES_BEFORE_BACKOFF = 60
-"""The number of pauses, which last an hour or more, before they begin to double."""
+"""The number of tries, an hour's worth or more, after which the delay begins to double."""
 
 MAX_TRIES_ON_HEALTHY_SERVICE = 3
-"""Tries of one version that may stop healthy tasks, besides its rollout."""
+"""How often one version may be retried on a healthy service, after its first rollout."""
 
 STEPS_WITHOUT_VERDICT: Steps = (
     Step("start the next try now", Command("retry"), when="you have found and fixed the cause"),
@@ -45,7 +46,7 @@ STEPS_WITHOUT_VERDICT: Steps = (
 
 
 def steps_without_verdict(rollout: ServiceRollout, version: SecretVersion) -> Steps:
-    """Return the steps for a service that fails with a version, and without it."""
+    """Return the advice for a service that fails both on the version and on the former one."""
     release_steps = steps_for_broken_release(rollout, version)
     if not release_steps:
         return STEPS_WITHOUT_VERDICT
@@ -55,7 +56,10 @@ def steps_without_verdict(rollout: ServiceRollout, version: SecretVersion) -> St
 
 
 def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
-    """Return the way back from a release that may have taken a service down before the update."""
+    """Return the advice to deploy the former release, if the service was down before its update.
+
+    Return no steps if the service was up before it got the version, or has stayed up since.
+    """
     if last_up_before_update(version, rollout.service.id) is not None or rollout.has_stayed_up:
         return ()
     when = "a release has broken the service (Swarm's own rollback no longer leads there)"
@@ -63,7 +67,7 @@ def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) ->
 
 
 def steps_to_restart(rollout: ServiceRollout) -> Steps:
-    """Return the steps for a service of which Swarm restarts no more tasks; else none."""
+    """Return the advice to restart a service that Swarm has given up on; otherwise no steps."""
     if not rollout.history.has_swarm_given_up():
         return ()
     inspect, logs, correct, *others = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
@@ -91,14 +95,14 @@ def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRo
 
 
 def is_retry_without_verdict(binding: Binding) -> bool:
-    """Return whether a change is a try that this module times."""
+    """Return whether a change retries, alone, a version whose failure has led to no verdict."""
     if not (binding.alone and binding.wanted):
         return False
     return binding.may_end_outage or binding.wanted.is_undecided_for(binding.service.id)
 
 
 def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold the tries whose time has not come."""
+    """Hold each retry of a version without a verdict until that retry is due."""
     tries = [
         b
         for b in rollout.ready
@@ -129,13 +133,16 @@ def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> 
 
 
 def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
-    """Return whether no further try of a version may stop a service's healthy tasks."""
+    """Return whether the version may no longer be retried while the service is healthy."""
     tries = version.tries_on(rollout.service.id)
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
 
 def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
-    """Return the versions that a service which is down gets now."""
+    """Return which of the ``repairs`` a service that is down tries now; none if no try is due.
+
+    Successive tries take all the versions together, then each version alone, and so on in turn.
+    """
     now = rollout.context.now
     if not repairs or now < _earliest_next_try(rollout, repairs[0]):
         return ()
@@ -163,7 +170,10 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
 
 
 def _was_rollback_undone_since_try(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether Swarm has undone a rollback since the latest try, which makes it due again."""
+    """Return whether this rollback was sent after the latest try, and Swarm has undone it.
+
+    The rollback is then due again, but need not come before the next try.
+    """
     if not (binding.swap and swarm_undid_rollback(binding)):
         return False
     sent_times = rollout.context.memory.rolls.get((rollout.service.id, binding.swap.to_id), ())
@@ -181,7 +191,7 @@ def _open_tries(rollout: ServiceRollout) -> Iterator[UndecidedTries]:
 
 
 def count_of_tries(rollout: ServiceRollout) -> int:
-    """Return how often a service has tried any of its versions that have no verdict."""
+    """Return the highest number of retries among the service's versions without a verdict."""
     return max((tries.count for tries in _open_tries(rollout)), default=0)
 
 
@@ -202,7 +212,10 @@ def _earliest_next_try(rollout: ServiceRollout, binding: Binding) -> float:
 
 
 def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
-    """Return the time of the next try if the tasks stay as they are; None if it depends on them."""
+    """Return the time of the next try, provided that the tasks stay as they are.
+
+    Return None if that time has passed, or if missing tasks must come up first.
+    """
     at = _earliest_next_try(rollout, binding)
     starts = [task.seen for task in rollout.observed.tasks if task.running]
     if not binding.may_end_outage:
@@ -213,7 +226,7 @@ def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
 
 
 def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
-    """Say that a version has no verdict, and when it is tried again."""
+    """Return the message that says when a version without a verdict is tried again."""
     name = rollout.service.name
     wanted = binding.wanted.name if binding.wanted else "the version"
     at = _next_try_at(rollout, binding)
@@ -230,7 +243,10 @@ def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
 
 
 def swarm_undid_rollback(binding: Binding) -> bool:
-    """Return whether a service is back on a version without a verdict, as the former one failed."""
+    """Return whether the rollback target failed too, so that Swarm has undone the rollback.
+
+    The service is then back on the version that failed first, which has no verdict yet.
+    """
     service_id, current, wanted = binding.service.id, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted):
         return False
@@ -240,7 +256,11 @@ def swarm_undid_rollback(binding: Binding) -> bool:
 
 
 def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether new tasks get a version without a verdict, although its rollback is due."""
+    """Return whether new tasks are trying a version without a verdict, whose rollback is due.
+
+    That happens if Swarm has undone the rollback, or if another secret's new version has reached
+    the failing service since.
+    """
     if swarm_undid_rollback(binding):
         return True
     service_id, current = binding.service.id, binding.current
@@ -256,7 +276,7 @@ def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> 
 
 
 def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) -> Hold | None:
-    """Roll back from a version that new tasks are trying only once a task has failed again."""
+    """Hold the rollback from a version that new tasks are trying, until another task fails."""
     service, current, wanted = rollout.service, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
         return None
@@ -276,7 +296,10 @@ def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) 
 
 
 def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
-    """Return whether the latest update is a rollback; one that an operator chose stays theirs."""
+    """Return whether the latest update is the bridge's own rollback after a failure.
+
+    A rollback that an operator requested does not count.
+    """
     status = rollout.status
     if not (
         status.only_rolls_back
@@ -290,7 +313,10 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
 
 
 def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
-    """Let a try or a rollback bake if all tasks are up on it despite Swarm's pause."""
+    """Return the action that resumes a paused try or rollback whose tasks have all stayed up.
+
+    No version can bake while Swarm's update is paused. Return None if there is nothing to resume.
+    """
     service, progress = rollout.service, rollout.observed.progress
     if service.update not in PAUSED or progress.lacks_tasks or progress.others:
         return None

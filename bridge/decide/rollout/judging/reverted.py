@@ -1,4 +1,10 @@
-"""Judges the versions that have left a spec by Swarm's rollback, an operator's, or a deploy."""
+"""Judges the rollouts that Swarm's rollback, an operator's rollback or a deploy has undone.
+
+Say that the bridge gave `api` the version `db_v2`, and its spec now has `db_v1` again. If Swarm
+rolled back, the update has failed and gets a verdict. If an operator ran `docker service rollback`,
+`db_v2` is set aside for `api`. If a deploy named the alias, `db_v2` is blamed only if tasks failed
+on it.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +48,10 @@ def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
 
 
 def judge_swarm_rollback(rollout: ServiceRollout) -> None:
-    """Judge the versions that Swarm rolled back; without a mark they would be rolled out again."""
+    """Give a verdict on the versions that Swarm has rolled back.
+
+    Without a label that records the verdict, they would be rolled out again.
+    """
     service, tasks = rollout.service, rollout.observed.tasks
     changes = [
         change
@@ -74,9 +83,10 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
 def _changes_awaiting_credential(
     rollout: ServiceRollout, reverted: Sequence[SecretChange]
 ) -> list[SecretChange]:
-    """Return the open rollouts whose verdict waited for a credential that has now been tried.
+    """Return the open rollouts of other secrets that are judged along with Swarm's rollback.
 
-    Swarm's rollback returns to the dead credential, which would excuse them for ever.
+    Their verdict was waiting for an invalid credential to be replaced, and that has now been tried.
+    Swarm's rollback restores the invalid credential, which would otherwise excuse them for ever.
     """
     if not any(rollout.bindings[change.secret].has_invalid_credential for change in reverted):
         return []
@@ -121,7 +131,10 @@ def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
 
 
 def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVersion) -> list[Task]:
-    """Return the irregular exits on a version that no other secret's dead credential explains."""
+    """Return the tasks that exited unexpectedly on a version.
+
+    Tasks that also had an invalid credential of another secret are left out.
+    """
     ended_ids: set[str] = set()
     for binding in rollout.bindings.values():
         if binding.name != version.secret:
@@ -131,7 +144,11 @@ def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVers
 
 
 def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool:
-    """Return whether the rollout was sent and still open, or the service failed after the bake."""
+    """Return whether a deploy has undone a rollout that still needs a verdict.
+
+    That is so if the update was sent and its record is still open, or if the service crashed after
+    the bake on a version that is not yet good.
+    """
     service, context, version = rollout.service, rollout.context, change.version
     later = (other.record for other in rollout.status.changes if other.secret == change.secret)
     if any(record.back and record.index > change.record.index for record in later):
@@ -144,7 +161,11 @@ def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool
 
 
 def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange) -> None:
-    """Close a rollout that has baked between deploys; otherwise let it start again."""
+    """Close, keep or drop the roll record of a rollout that a deploy has undone.
+
+    The record is closed if the tasks have baked between deploys, and no further proof is needed. It
+    is dropped, so that the rollout starts again, unless a later proof or verdict needs it.
+    """
     service, version, context = rollout.service, change.version, rollout.context
     has_baked = has_baked_between_deploys(service, version, context)
     if can_be_proved_only_via_alias(service, version, context):
@@ -178,7 +199,9 @@ def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange)
 
 
 def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
-    """Take ``docker service rollback`` as an instruction, which a second one withdraws.
+    """Quarantine the versions that an operator has left with ``docker service rollback``.
+
+    A second rollback brings those versions back, and lifts their quarantine.
 
     Args:
         previous: Ids of the secrets in the PreviousSpec, which the rollback has replaced.
@@ -205,7 +228,10 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
 
 
 def _deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the versions that a service on an adopted one can have got only by a deploy."""
+    """Return the versions that a deploy may have given a service now on an adopted version.
+
+    They are not in the spec, and have neither a roll record nor a quarantine for the service.
+    """
     service = rollout.service
     versions = []
     for binding in rollout.bindings.values():
@@ -221,9 +247,9 @@ def _deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
 def _is_rejected_by_operator(
     rollout: ServiceRollout, version: SecretVersion, previous: frozenset[str]
 ) -> bool:
-    """Return whether a manual rollback is an instruction to stay away from a version.
+    """Return whether an operator's rollback means that the service should not have a version.
 
-    Not every one is, because a rollback restores whatever the last write replaced.
+    Not every rollback does, because Swarm restores whatever spec the last write replaced.
     """
     binding = rollout.bindings[version.secret]
     current, target = binding.current, binding.target
@@ -239,7 +265,7 @@ def _is_rejected_by_operator(
 def _was_in_previous_spec(
     previous: frozenset[str], version: SecretVersion, rollout: ServiceRollout
 ) -> bool:
-    """Return whether the previous spec had a version, or an earlier one that stood in for it."""
+    """Return whether the previous spec had the version, or the same bytes from an earlier one."""
     for other in rollout.bindings[version.secret].target.mirrors:
         if other.id not in previous:
             continue
@@ -249,7 +275,7 @@ def _was_in_previous_spec(
 
 
 def _skipped_versions(version: SecretVersion, rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the later versions for which the service kept this version's Docker secrets."""
+    """Return the later versions that the service skipped, as they have this version's bytes."""
     kept_ids = {file.id for file in version.files.values()}
     skipped = []
     for other in rollout.bindings[version.secret].target.mirrors:
@@ -260,7 +286,7 @@ def _skipped_versions(version: SecretVersion, rollout: ServiceRollout) -> list[S
 
 
 def _changes_that_left_spec(rollout: ServiceRollout) -> list[SecretChange]:
-    """Return the recorded rollouts to versions that have left the spec, and have no verdict."""
+    """Return the recorded rollouts whose version is no longer in the spec, and has no verdict."""
     service = rollout.service
     changes = []
     for binding in rollout.bindings.values():

@@ -61,7 +61,11 @@ def _is_verdict_reviewable(
 
 
 def _is_revert_of_good_version(version: SecretVersion, mark: Quarantine) -> bool:
-    """Swarm's rollback from a good version blames the service, and may be as wrong as a verdict."""
+    """Return whether the quarantine blames the service for failing on a good version.
+
+    Swarm's rollback leads to that quarantine, which may be as wrong as any verdict, and so is
+    reviewed too. Leased credentials are excepted.
+    """
     return mark.by == QuarantineCause.SERVICE and version.is_rollout_complete and not version.leased
 
 
@@ -87,7 +91,7 @@ def _review_quarantine(
     phase: Phase,
 ) -> None:
     is_refuted = _rollback_has_failed(rollout, binding, phase)
-    # A generation with a successor gets no other try, nor does a verdict of a release up to 0.5.0.
+    # No tries are stored for a generation that gets a successor, nor by releases up to 0.5.0.
     may_be_tried = mark.tries is not None or _is_revert_of_good_version(version, mark)
     if may_be_tried:
         later = _tasks_since_failure(version, mark, rollout)
@@ -112,7 +116,7 @@ def _review_quarantine(
 
 
 def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout) -> bool:
-    """Return whether one of some tasks has failed, and no later release explains that."""
+    """Return whether one of ``tasks`` has failed, and no later release of the service is why."""
     history = rollout.history
     if mark.tries and not rollout.service.matches_template_hash(mark.tries.frame):
         return False
@@ -130,7 +134,7 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
 def _tasks_since_failure(
     version: SecretVersion, mark: Quarantine, rollout: ServiceRollout
 ) -> list[Task]:
-    """Return the tasks on proven values that were created after a version had failed."""
+    """Return the tasks that were created after the version failed, and have only proven secrets."""
     tasks = rollout.observed.tasks
     # Swarm's own rollback creates tasks before the bridge gives its verdict.
     tried = (task.created for task in tasks if version.id in task.secret_ids)
@@ -148,7 +152,10 @@ def _is_proven(secret_id: str, rollout: ServiceRollout) -> bool:
 
 
 def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase) -> bool:
-    """Return whether the return to a proven version has failed, even if no task shows that."""
+    """Return whether the rollback to a proven version has failed.
+
+    The answer comes from the state of the update, since the task history may not show the failure.
+    """
     service, former = rollout.service, binding.current
     if former is None or not former.is_proved_for(service.id):
         return False
@@ -161,9 +168,10 @@ def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase
 
 
 def cancel_rollback(rollout: ServiceRollout) -> None:
-    """Keep the versions without a verdict on which a service has now baked.
+    """Cancel the rollback from each version without a verdict on which the service has baked.
 
-    Swarm undoes a rollback to a revoked value, and each further one would stop healthy tasks.
+    The former value may be revoked. Swarm would then undo each rollback, and each would stop
+    healthy tasks.
     """
     service = rollout.service
     for version in rollout.versions:

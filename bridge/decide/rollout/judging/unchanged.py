@@ -1,4 +1,4 @@
-"""Recognises a version that cannot be why a service fails, since it has changed no byte."""
+"""Recognises a version that has the same bytes as before, and so cannot be why a service fails."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from bridge.model.stored.secret_version import SecretVersion
 
 
 def has_same_bytes_as_proven(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether a version has the bytes of the working one that it replaced on a service.
+    """Return whether a version has the same bytes as the working version that it replaced.
 
-    A patch of one field gives every secret of the path a version, and each leaves its alias.
+    That is common: patching one field in Vault gives every secret of the path a new version, and
+    each of them is rolled out to the services on its alias.
     """
     service_id = rollout.service.id
     target = rollout.bindings[version.secret].target

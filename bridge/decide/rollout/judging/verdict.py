@@ -1,15 +1,20 @@
 """The verdict on each version of an update that has failed.
 
-``VERDICT_RULES`` is read from the top, and the first match decides. A ``BlamelessVerdict`` verdict
-lets the version be rolled out again, or leaves it where it is. Any other one sets it aside for the
-service:
+Say that one update gives `api` both `db_v2` and `tls_v5`, and its tasks crash. Either version may
+be the cause, so both become suspects. If `api` then crashes on `db_v2` alone, `db_v2` has failed.
 
-- ``QuarantineCause.FAILURE``: it is the only possible cause, and goes to no further service.
-- ``QuarantineCause.SUSPECT``: another version may be the cause, so it gets one try alone.
-- ``QuarantineCause.SERVICE``: the service failed before too, so it is tried again.
+``VERDICT_RULES`` is read from the top, and the first match decides. A ``BlamelessVerdict`` lets the
+version be rolled out again, or leaves it in the spec. Any other verdict sets the version aside for
+the service:
 
-A change's *record* was written just before the update, and says how the service was doing then.
-A version is *proven* once all its services have stayed up on it. Nothing here revises a verdict.
+- ``QuarantineCause.FAILURE``: the version is the only possible cause, and goes to no further
+  service.
+- ``QuarantineCause.SUSPECT``: another version may be the cause, so this version gets one try alone.
+- ``QuarantineCause.SERVICE``: the service failed before too, so the version is tried again.
+
+A change's *record* was written just before the update, and says how the service was doing then. A
+version is *proven* once all its services have stayed up on it. ``review.py`` revises verdicts; this
+module does not.
 """
 
 from __future__ import annotations
@@ -60,7 +65,7 @@ class FailedUpdate:
         reverted: Whether Swarm has already rolled the update back, or a deploy has undone it.
         start_error: The engine's error, if Swarm rolled back for a task that never started, or
             ``EXIT_WITHIN_MONITOR_MESSAGE``.
-        short_run: See ``Blocked``.
+        short_run: Whether Swarm rolled back because a worker finished its run within ``monitor``.
     """
 
     rollout: ServiceRollout
@@ -92,7 +97,7 @@ def _had_other_dead_credential(failure: FailedUpdate, version: SecretVersion) ->
 
 
 def _dead_credential(failure: FailedUpdate, version: SecretVersion) -> SecretVersion | None:
-    """Return another secret's credential that the failed tasks had, and that is or may be dead."""
+    """Return a credential of another secret that the failed tasks had, if it may be invalid."""
     updated = {change.secret: change.version for change in failure.changes}
     for name, binding in failure.rollout.bindings.items():
         # After Swarm's rollback the spec no longer has the versions of the failed tasks.
@@ -109,7 +114,8 @@ def _dead_credential(failure: FailedUpdate, version: SecretVersion) -> SecretVer
 def _is_proven(failure: FailedUpdate, version: SecretVersion) -> bool:
     if version.is_proved_for(failure.rollout.service.id):
         return True
-    # Unchanged bytes are no suspect. Alone they get a verdict, as file fields may have changed.
+    # A version with unchanged bytes is not suspected if another secret changed too. If it was
+    # updated alone it gets a verdict, since its file fields may have changed.
     service_id = failure.rollout.service.id
     updated = {change.secret for change in failure.changes}
     updated |= {v.secret for v in failure.rollout.versions if v.is_rolling_to(service_id)}
@@ -124,9 +130,11 @@ def _reverted_with_a_candidate(failure: FailedUpdate, version: SecretVersion) ->
 
 
 def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
-    """Match if the service was unhealthy or had never baked before, while another secret waits.
+    """Return whether another secret, whose change is still pending, may explain the failure.
 
-    That secret may be the cause although its version is good: a value can fail after ``bake``.
+    This applies only if the service was failing before the update, or had not baked on an earlier
+    version. The other secret may be the cause even if its version is good, since a value can stop
+    working after ``bake``.
     """
     rollout, service_id = failure.rollout, failure.rollout.service.id
     mark = version.asides.get(service_id)
@@ -157,7 +165,11 @@ def _was_unhealthy_before(failure: FailedUpdate, _: SecretVersion) -> bool:
 
 
 def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
-    """Return whether a task has lately crashed on the baseline: between crashes, all may be up."""
+    """Return whether a task crashed on the baseline shortly before the update, or since.
+
+    The roll record may call such a service healthy, because all tasks can be up between two
+    crashes.
+    """
     for change in changes:
         baseline, since = (
             change.record.baseline_ids,
@@ -185,7 +197,7 @@ def _had_other_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
 
 
 def _has_other_doubtful_version(failure: FailedUpdate, version: SecretVersion) -> bool:
-    """Match if another version in the service's spec may have caused the failure."""
+    """Return whether another version in the service's spec may have caused the failure."""
     service_id = failure.rollout.service.id
     for other in failure.rollout.versions:
         if other.id == version.id:
@@ -233,7 +245,8 @@ def judge_failed_update(failure: FailedUpdate) -> None:
     """Record and report the verdict on each version of a failed update."""
     rollout, service = failure.rollout, failure.rollout.service
     verdicts = [(verdict_for(failure, change.version), change) for change in failure.changes]
-    # Blame is written last: after a crash in between, a bystander would seem to have failed alone.
+    # Write the quarantines last. If the bridge crashed after writing only those, a blameless
+    # version of the same update would seem to have failed alone.
     for outcome, change in sorted(verdicts, key=lambda pair: isinstance(pair[0], QuarantineCause)):
         version = change.version
         binding = rollout.bindings[version.secret]
@@ -265,7 +278,10 @@ def judge_failed_update(failure: FailedUpdate) -> None:
 
 
 def _defer_verdict_for_credential(failure: FailedUpdate, version: SecretVersion) -> None:
-    """Blame nothing: the version is judged once the service has a working credential."""
+    """Report the failure without blaming the version, since another credential may be invalid.
+
+    The version is judged once the service has a working credential.
+    """
     rollout, credential = failure.rollout, _dead_credential(failure, version)
     assert credential  # noqa: S101 - its rule has matched
     message = (
@@ -278,8 +294,8 @@ def _defer_verdict_for_credential(failure: FailedUpdate, version: SecretVersion)
     dead = rollout.bindings[credential.secret]
     binding = rollout.bindings[version.secret]
     is_replaced = dead.current != credential or dead.swap
-    # A pipeline may never write another, and a pause may never end. An expiring credential cannot
-    # wait for either (I17).
+    # A pipeline may never write another credential, and a pause may never end. An expiring
+    # credential cannot wait for either (I17).
     is_paused = pause_of(rollout.context.swarm.pauses, dead.name) is not None
     is_from_pipeline = dead.target.secret.content.lease is not None
     cannot_wait = binding.is_expiring and (is_paused or is_from_pipeline)
@@ -307,7 +323,11 @@ def _quarantine(failure: FailedUpdate, version: SecretVersion, by: QuarantineCau
 
 
 def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
-    """Leave the service on a proven version, unless it has a former one to return to."""
+    """Treat a failure on a proven version as the service's own fault.
+
+    The service normally stays on the version. The version is quarantined for the service only if
+    the update was already undone, or if the service has a former version to return to.
+    """
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:
         # Without a mark the version would be rolled out again.
@@ -335,9 +355,10 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
 
 
 def _became_good_without_service(rollout: ServiceRollout, change: SecretChange) -> bool:
-    """Return whether a version became good while the service, as for want of a node, stayed behind.
+    """Return whether the version became good while this service stayed on an older good one.
 
-    It has kept its former version in use, so nobody was told to revoke that.
+    That happens if no node could take the service's tasks, for example. The service has kept its
+    former version in use, so nobody was told to revoke that value.
     """
     version, record, service = change.version, change.record, rollout.service
     if record.back or record.baked or record.untried or record.repairs:

@@ -41,7 +41,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 
 TIME_FOR_VERDICT = 20.0
-"""Seconds from the start of an update in which its crashes are left to Swarm and the verdict."""
+"""Seconds after an update starts in which no crash loop is reported, so a verdict comes first."""
 
 
 def report_spec_findings(rollout: ServiceRollout, binding: Binding) -> None:
@@ -86,10 +86,10 @@ def report_health(rollout: ServiceRollout) -> None:
 
 
 def report_unproven(rollout: ServiceRollout) -> None:
-    """Let no candidate be ``Synced`` before the service has baked on it.
+    """Report a candidate as rolling, not ``Synced``, until the service has baked on it.
 
-    One that a deploy or Swarm's rollback has brought has no rollout that would report it, and
-    ``report_health`` is silent during another update.
+    A candidate that came with a deploy or with Swarm's rollback has no open rollout that would
+    report it, and ``report_health`` is not called during another update.
     """
     service, observed = rollout.service, rollout.observed
     if rollout.baked or service.update_would_rerun or not service.desired_tasks:
@@ -102,10 +102,11 @@ def report_unproven(rollout: ServiceRollout) -> None:
 
 
 def report_crash_loop(rollout: ServiceRollout) -> None:
-    """Report crashes that would otherwise pass for progress. This blames no version.
+    """Report a crash loop that would otherwise look like a rollout in progress.
 
-    An update with ``failure_action: continue`` goes on despite them, and a service that was scaled
-    up may have no rollback target. Nor does a command know the deaths that the leader has watched.
+    No version is blamed. An update with ``failure_action: continue`` goes on despite crashes, and a
+    service that was scaled up may have no rollback target. A command such as `status` also needs
+    this report, because it has not watched the tasks die, as the leader has.
     """
     service, now = rollout.service, rollout.context.now
     if service.torn or service.update_would_rerun:
@@ -154,7 +155,8 @@ def _report_suspected_loop(rollout: ServiceRollout) -> None:
 def report_swarm_gave_up(rollout: ServiceRollout) -> None:
     """Report a rollout that waits for a task which Swarm will not start.
 
-    An update skips a slot whose last task, before ``max_attempts`` ran out, had the same spec.
+    Swarm's update skips a slot that has used up ``max_attempts`` if its last task had the same
+    spec.
     """
     if rollout.status.phase != Phase.PROGRESSING or rollout.service.update != UpdateState.COMPLETED:
         return
@@ -172,7 +174,7 @@ def report_down(rollout: ServiceRollout) -> None:
 
 
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
-    """Return whether lost nodes explain all that is wrong with a service, and Swarm repairs it."""
+    """Return whether the service only lacks tasks of lost nodes, which Swarm is replacing."""
     observed, context = rollout.observed, rollout.context
     if not rollout.lacks_tasks_outside_update or observed.crashing:
         return False
@@ -195,7 +197,10 @@ def report_exited_service(rollout: ServiceRollout) -> None:
 
 
 def report_job_at_zero(rollout: ServiceRollout) -> None:
-    """Report a job at 0 with the step that runs it, and a start that has run nothing."""
+    """Report a job that is scaled to 0, with the advice on how to run it.
+
+    If somebody has started the job with `--force`, which runs nothing at 0, report it as unhealthy.
+    """
     service, swarm = rollout.service, rollout.context.swarm
     if service.desired_tasks or not (service.is_job and service.is_scalable):
         return
@@ -213,13 +218,16 @@ def _is_forced_at_zero_replicas(job: Service, swarm: SwarmView) -> bool:
     record = swarm.latest_record(job)
     if record is None or not record.untried or job.started_by_cronjob:
         return False
-    # The general key scales no job that was forced before, so this one has been forced since.
+    # `rollout.on_finished_job` scales no job that was ever forced, so the force came afterwards.
     forced_since = record.scaled_from and job.was_ever_forced and not job.scales_to_zero
     return bool(job.last_write_forced or forced_since)
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) -> None:
-    """Degrade the secrets that may be the cause, and warn on the others."""
+    """Report the service as degraded on each secret that may be the cause.
+
+    Its other secrets only get a warning.
+    """
     versions, reason = rollout.versions, Reason.SERVICE_UNHEALTHY
     steps = steps or recovery.steps_to_restart(rollout)
     last = _secrets_rolled_last(rollout)
@@ -239,7 +247,11 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
 
 
 def _possible_causes(rollout: ServiceRollout) -> set[str]:
-    """Name the secrets that changed last, and those whose version is unproven or has ended."""
+    """Return the names of the secrets that may be why the service fails.
+
+    They are the secrets that were rolled last, and those with an unproven version or an invalid
+    credential.
+    """
     names = _secrets_rolled_last(rollout)
     for version in rollout.versions:
         if (
@@ -261,7 +273,10 @@ def _secrets_rolled_last(rollout: ServiceRollout) -> set[str]:
 
 
 def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
-    """Say that a failing service has yet to prove a candidate; empty for any other version."""
+    """Return a message suffix saying that the failing service has yet to prove the version.
+
+    Return an empty string if the version is good, or if the service has not crashed on it.
+    """
     service, context = rollout.service, rollout.context
     if version.is_rollout_complete:
         return ""
@@ -273,7 +288,7 @@ def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
 
 
 def report_outdated_tasks(rollout: ServiceRollout, binding: Binding) -> None:
-    """Let no secret be ``Synced`` while a task has another version than the spec.
+    """Report a secret as not ``Synced`` while a task has another version than the spec.
 
     That happens without an open rollout if a deploy has brought the version.
     """
@@ -371,7 +386,10 @@ def _report_operators_rollback(
 
 
 def _adoption_message(binding: Binding, mark: Quarantine) -> str:
-    """Name the hand-made version that a service has; an update may have changed it since."""
+    """Return the message that names the version which a service still uses after an adoption.
+
+    The name comes from the spec, because an update may have changed the version since.
+    """
     current, service = binding.current, binding.service
     if current is None:
         return mark.why
@@ -383,9 +401,10 @@ def _adoption_message(binding: Binding, mark: Quarantine) -> str:
 
 
 def _steps_on_retired_value(binding: Binding, former: str) -> Steps:
-    """Return the way off a version that an operator has returned to, after it was declared unused.
+    """Return the advice for leaving a version that was declared unused, and then rolled back to.
 
-    Tasks may stay up on a revoked value, so nothing else would report that.
+    Its value may be revoked. Tasks can stay up on a revoked value, so nothing else would warn of
+    that.
     """
     newest = binding.target.mirrors[0]
     if (
@@ -414,7 +433,7 @@ def _has_task_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
 def _failure_message(
     rollout: ServiceRollout, binding: Binding, failed: SecretVersion, why: str
 ) -> str:
-    """Return where a version failed, the cause, and which version the service has now."""
+    """Return a message with where a version failed, why, and which version the service has now."""
     service, current = rollout.service, binding.current
     # A mark for all services does not say which one failed.
     on_service = f" on {service.name}" if service.id in failed.asides else ""
@@ -438,7 +457,7 @@ def _failure_message(
 
 
 def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
-    """Report a service that failed on an operator's rollback target, and has another version."""
+    """Report a service that failed on the version to which an operator rolled back, and left it."""
     target, current, service_id = binding.target, binding.current, rollout.service.id
     chosen = target.operator_rollback_target
     if chosen is None or current is None or chosen == current:

@@ -1,7 +1,8 @@
-"""An operator's request to apply changed file fields at once, instead of with the next rollout.
+"""Handles an operator's request to apply changed file fields, such as the mode, at once.
 
-The request is finished when no service differs from the configuration. It is refused once Swarm
-rolls such an update back: the version is good, so nothing else would stop the retries.
+Without a request, the fields change with the next rollout. The request is finished when no service
+differs from the configuration. It is refused once Swarm rolls back one of its updates: the version
+is good, so nothing else would stop the retries.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def open_file_field_requests(targets: Sequence[SecretTarget], context: Context) -> dict[str, str]:
-    """Map each secret with an open request to the reason for refusing it; empty to apply it."""
+    """Return the secrets whose changed file fields an operator wants applied now.
+
+    Each name maps to the reason for refusing the request, or to an empty string if it is accepted.
+    """
     if context.desired.apply_fields:
         return {target.secret.name: "" for target in targets}
     names = {name for name, request in context.swarm.fields.items() if not request.refused}

@@ -21,7 +21,7 @@ _LIFTING_STEPS = {
     Reason.DRIFTED: Step("retry, to move the service back", Command("retry")),
     Reason.STATE_LOST: Step("create the state config again", Command("resume", for_all=True)),
 }
-"""The usual steps for these holds begin with one that a failing service has no time for."""
+"""The step that lifts each of these holds at once; their usual advice starts with a slower one."""
 
 
 def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
@@ -56,7 +56,7 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
 
 
 def report_failing_while_held(rollout: ServiceRollout) -> None:
-    """Let no hold hide that a service fails, and no failure hide the hold of its update."""
+    """Report both the failure and the hold if a service fails while its update is held."""
     if rollout.service.torn or rollout.service.update_would_rerun:
         return  # nothing is known of the first, and a job has its own reports
     failure = _failure_message(rollout)
@@ -72,7 +72,7 @@ def report_failing_while_held(rollout: ServiceRollout) -> None:
 
 
 def withholds_update(hold: Hold) -> bool:
-    """Return whether a hold keeps a change from a service until somebody takes the hold's step."""
+    """Return whether a hold keeps an update from a service until an operator lifts the hold."""
     if not hold.service:
         return False
     if hold.reason.family in (ReasonFamily.GATE, ReasonFamily.WITHDRAWN):
@@ -81,7 +81,7 @@ def withholds_update(hold: Hold) -> bool:
 
 
 def _failure_message(rollout: ServiceRollout) -> str | None:
-    """Describe how a service fails; None if it does not, or if its open rollout may be why."""
+    """Describe how the service fails; None if it works, or if its open rollout may be the cause."""
     observed = rollout.observed
     is_damaged = any(binding.damage for binding in _bindings_not_being_updated(rollout))
     if observed.crashing and (is_damaged or not rollout.is_in_progress):
@@ -119,7 +119,10 @@ def _report_unrepaired(
 
 
 def steps_to_lift_hold(hold: Hold) -> Steps:
-    """Return the step that lifts a failing service's hold now; empty if the usual ones do."""
+    """Return the advice that lifts a hold at once, for a service that is failing.
+
+    Return no steps if the hold's usual advice already does so, or if no command can.
+    """
     if hold.reason not in _LIFTING_STEPS:
         return ()
     if hold.reason == Reason.DRIFTED and hold.until:

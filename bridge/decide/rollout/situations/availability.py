@@ -1,8 +1,8 @@
 """Says whether a service is down, and since when.
 
-Say that the only task of `api` starts in vain, and a deploy replaces it every two minutes. Swarm
-shows no failure, nor whether a replaced task had ever come up. So the leader keeps the answer in
-the label ``no_task``, whoever caused the gap:
+Say that the only task of `api` never becomes healthy, and a deploy replaces it every two minutes.
+Swarm shows no failure, nor whether a replaced task had ever come up. So the leader records each
+*gap*, a time without a running task, in the label ``no_task``, whoever caused it:
 
     from       to         when
     up         starting   no task runs
@@ -10,7 +10,8 @@ the label ``no_task``, whoever caused the gap:
     starting   down       a task has failed, or the start is late
     down       up         a task has run for ``RECOVERY_PERIOD``
 
-Lateness is a guess, so the answer is only reported. Rules that act ask ``TaskHistory.is_down``.
+That a start is late is only a guess, so this state is only reported. Rules that act ask
+``TaskHistory.is_down``.
 """
 
 from __future__ import annotations
@@ -30,13 +31,16 @@ _START_TOLERANCE = 50.0
 """Seconds by which a start may outlast the expected one."""
 
 _MIN_GAP_TO_RECORD = 10.0
-"""Seconds of a start that are not worth a write."""
+"""Seconds for which a service may be starting without a task before a label records that."""
 
 _Labels = list[tuple[SecretVersion, str]]
 
 
 def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate]]:
-    """Return since when a service is down, unless a task is back, and the labels to write."""
+    """Return since when the service has been down, and the writes of its ``no_task`` label.
+
+    The time is None if the service is not down, or has a running task again.
+    """
     stored = versions_with_service_label(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
         return None, []
@@ -50,7 +54,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
 
 
 def versions_with_service_label(rollout: ServiceRollout, prefix: str) -> _Labels:
-    """Return the versions that have one of a service's labels, each with the label's value."""
+    """Return the versions with the label ``prefix`` + service id, each with the label's value."""
     label = prefix + rollout.service.id
     return [
         (version, version.read_from.labels[label])
@@ -61,7 +65,7 @@ def versions_with_service_label(rollout: ServiceRollout, prefix: str) -> _Labels
 
 
 def start_overdue_at(rollout: ServiceRollout, since: float) -> float:
-    """Return when a start that began at some time is late."""
+    """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
     updates = [
         UpBeforeUpdate.read(text) for _, text in versions_with_service_label(rollout, WAS_UP)
@@ -86,7 +90,10 @@ def start_overdue_at(rollout: ServiceRollout, since: float) -> float:
 def _next_gap_state(
     rollout: ServiceRollout, gap: TaskGap | None, runs_since: float | None
 ) -> TaskGap | None:
-    """Apply the table to the stored gap; return None if the service is up."""
+    """Return the service's gap without a running task as of now; None if the service is up.
+
+    The module's docstring has the table of transitions.
+    """
     service, now = rollout.service, rollout.context.now
     if service.runs_to_completion or not service.desired_tasks or rollout.status.resting:
         return None  # it needs no running task
@@ -104,7 +111,7 @@ def _next_gap_state(
 
 
 def _new_task_gap(rollout: ServiceRollout) -> TaskGap:
-    """Return a gap from the last second in which a task may have run, as far as this read shows."""
+    """Return a new gap, which begins at the last second in which a task may have been running."""
     tasks, now = rollout.observed.tasks, rollout.context.now
     times = [task.created if task.is_starting else task.written for task in tasks]
     if any(task.running for task in tasks):
@@ -128,9 +135,9 @@ def _stored_task_gap(rollout: ServiceRollout, stored: _Labels) -> TaskGap | None
 
 
 def _was_up_after(rollout: ServiceRollout, since: float) -> bool:
-    """Return whether an update has replaced a task that must have stayed up after some time."""
+    """Return whether a task that an update replaced must have stayed up after ``since``."""
     service = rollout.service
-    # Its health check would have stopped a task that started in vain for so long.
+    # Its health check would have stopped a task that failed to come up for so long.
     in_vain = (
         service.start_period + (service.unhealthy_after or RECENT_FAILURE_SECONDS) + RECOVERY_PERIOD
     )
@@ -146,7 +153,10 @@ def _was_up_after(rollout: ServiceRollout, since: float) -> bool:
 def _gap_label_writes(
     rollout: ServiceRollout, gap: TaskGap | None, stored: _Labels
 ) -> Iterator[Annotate]:
-    """Keep the label on a version in the spec, which is not pruned; drop all after the gap."""
+    """Yield the writes that store the gap in the ``no_task`` label, or drop that label.
+
+    The label goes on a version in the spec, because that version is not pruned.
+    """
     service, versions = rollout.service, rollout.versions
     label = NO_TASK + service.id
     if gap is None or (not gap.is_down and rollout.context.now < gap.since + _MIN_GAP_TO_RECORD):

@@ -1,4 +1,9 @@
-"""The gate that keeps a rotation from resuming somebody's failed release."""
+"""The gate that keeps a rotation from resuming somebody's failed release.
+
+Say that somebody deploys a broken image to `api`, and Swarm pauses the update while most tasks
+still run the former image. Any further update would resume it, and replace those healthy tasks. So
+a new password for `api` is held.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +61,11 @@ def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | Non
 
 
 def _would_keep_a_working_task(rollout: ServiceRollout, release: FailedRelease) -> bool:
-    """Return whether a task is left if an update stops one batch, or as many as are lost."""
+    """Return whether a working task would be left even if the next update failed.
+
+    The working tasks must outnumber both the missing tasks and the tasks that Swarm updates at
+    once.
+    """
     steady = rollout.history.steady_tasks(rollout.context.now)
     working = len({task.slot_key for task in (*release.former, *steady)})
     lost = rollout.service.desired_tasks - working
@@ -64,7 +73,10 @@ def _would_keep_a_working_task(rollout: ServiceRollout, release: FailedRelease) 
 
 
 def _has_retry_request(rollout: ServiceRollout) -> bool:
-    """Return whether a `retry` came after the latest update. All secrets share the next one."""
+    """Return whether an operator ran `retry` for any of the service's secrets since its update.
+
+    One request is enough, because all secrets share the next update.
+    """
     updated_at = rollout.service.update_started or rollout.service.written
     for binding in rollout.bindings.values():
         for version in binding.target.mirrors:
@@ -79,7 +91,11 @@ def _has_retry_request(rollout: ServiceRollout) -> bool:
 
 
 def _may_fail_on_version(rollout: ServiceRollout, release: FailedRelease, binding: Binding) -> bool:
-    """Return whether the failing tasks lack the secret, or only they have an unproven version."""
+    """Return whether this secret, rather than the release, may be why the new tasks fail.
+
+    That is so if the spec has no version of the secret, or if only the new tasks have an unproven
+    version.
+    """
     version = binding.current
     if version is None:
         return True  # the release may need a secret that the service has yet to get
@@ -92,7 +108,10 @@ def _may_fail_on_version(rollout: ServiceRollout, release: FailedRelease, bindin
 
 
 def _steps_for_failed_release(rollout: ServiceRollout) -> Steps:
-    """Advise no `docker service rollback` once the previous spec is the failed release too."""
+    """Return advice without `docker service rollback` if that would restore the failed release.
+
+    Otherwise return no steps, so that the usual advice applies.
+    """
     service = rollout.service
     is_resumed = any(change.matches_task_template(service) for change in rollout.status.changes)
     if not (is_resumed or service.last_write_scaled):

@@ -1,9 +1,12 @@
 """Decides when a job may be updated. An update runs it again, unless it is scaled to 0.
 
-Scaling stops a service, so it needs two facts: that the service is a job, and that something will
-raise its count again. Only the spec or the user can say the first, since a server that the engine
-stops as unhealthy may exit with 0 too. The update is not repeated if anybody has written the job
-since it was found finished, because any write may have started a run.
+Say that `migrate` has finished, and its password is rotated. The bridge may give it the new version
+and scale it to 0 in one update, so that it does not run until the next deploy.
+
+Scaling to 0 stops a service, so two things must be known: that the service is a job, and that
+something will raise its count again. Only the spec or the user can say that it is a job, since a
+server that the engine stops as unhealthy may exit with 0 too. The update is not repeated if anybody
+has written the job since it was found finished, because any write may have started a run.
 """
 
 from __future__ import annotations
@@ -113,7 +116,7 @@ def _why_held(service: Service) -> tuple[str, Steps]:
 
 
 def _steps_for_this_rotation(service: Service, binding: Binding) -> Steps:
-    """Return the steps that get a held job past this one rotation."""
+    """Return the advice that lets this one rotation finish although the job is held."""
     if not service.is_job or service.always_restarts:
         return ()
     steps: list[Step] = []
@@ -129,7 +132,10 @@ def _steps_for_this_rotation(service: Service, binding: Binding) -> Steps:
 
 
 def steps_to_declare_job_or_server(service: Service) -> Steps:
-    """Return the steps for a service whose tasks have exited, as a job's and a dead server's do."""
+    """Return the advice to set the ``kind`` of a service whose tasks have exited with 0.
+
+    A finished job and a server that has stopped look alike.
+    """
     job = _step_to_declare_kind(service, "job", "its work is done")
     server = _step_to_declare_kind(service, "server", "it should stay up")
     return (job,) if service.configured_kind == ServiceKind.SERVER else (job, server)
@@ -155,7 +161,7 @@ def scaled_to_zero_message(job: Service, swarm: SwarmView) -> str | None:
 
 
 def steps_to_run_job(job: Service, swarm: SwarmView) -> Steps:
-    """Return the step that runs a job which is at 0."""
+    """Return the advice on how to run a job that is scaled to 0."""
     if _allows_no_task(job):
         text = f"deploy the stack of {job.name} again, or create it again: its `MaxConcurrent` is 0"
         return (Step(text),)
@@ -167,12 +173,18 @@ def steps_to_run_job(job: Service, swarm: SwarmView) -> Steps:
 
 
 def _allows_no_task(job: Service) -> bool:
-    """Return whether it was scaled as release 0.2.0 did, which no Docker command undoes."""
+    """Return whether the job has a ``MaxConcurrent`` of 0, but still has completions to reach.
+
+    Release 0.2.0 scaled jobs to 0 that way, and no Docker command undoes it.
+    """
     return job.completions > 0 and not job.desired_tasks
 
 
 def count_before_scaling(job: Service, swarm: SwarmView) -> int:
-    """Return the count that a job had when the bridge scaled it to 0; 0 unless it is still so."""
+    """Return the job's count before the bridge scaled it to 0.
+
+    Return 0 if the bridge has not scaled the job, or if it has been scaled up since.
+    """
     if job.desired_tasks:
         return 0
     record = swarm.latest_record(job)
@@ -180,7 +192,11 @@ def count_before_scaling(job: Service, swarm: SwarmView) -> int:
 
 
 def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:
-    """Yield the dates by the engine's clock from which ``job_hold`` counts, for ``Memory``."""
+    """Yield the id of each job that may be scaled to 0, and when it or its tasks last changed.
+
+    The times are by the engine's clock. ``Memory`` tracks them, since ``job_hold`` counts from
+    them.
+    """
     for service in swarm.services:
         if service.scales_to_zero:
             yield service.id, swarm.history_of(service).changed_at

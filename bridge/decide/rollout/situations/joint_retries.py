@@ -16,7 +16,7 @@ from bridge.model.stored.marks import QuarantineCause
 
 
 def with_jointly_retried(names: set[str], rollout: ServiceRollout) -> set[str]:
-    """Return some secrets, with those that an operator retries together with any of them."""
+    """Return ``names`` plus the secrets that one `retry` command named together with them."""
     requests = {_retried_together_with(rollout.bindings[name]) for name in names} - {()}
     return names | {
         name for name, b in rollout.bindings.items() if _retried_together_with(b) in requests
@@ -32,11 +32,14 @@ def _retried_together_with(binding: Binding) -> tuple[str, ...]:
 
 
 def hold_joint_retries(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold each change whose partner is held: alone it would fail again."""
+    """Hold a retried change while another secret of the same `retry` command is held.
+
+    Without the other secret's version, the change would fail again.
+    """
     ready = {binding.name for binding in rollout.ready}
     for binding in rollout.ready:
         if not _retried_together_with(binding) or is_exempt_from(Gate.BAKE, binding):
-            continue  # what cannot wait for another secret's bake does not wait for this either
+            continue  # a change too urgent to wait for a bake does not wait here either
         held = with_jointly_retried({binding.name}, rollout) - ready
         for hold in rollout.holds:
             if hold.secret in held:
@@ -49,7 +52,10 @@ def hold_joint_retries(rollout: ServiceRollout) -> Iterator[Hold]:
 
 
 def steps_for_joint_retry(rollout: ServiceRollout, name: str) -> Steps:
-    """Return the steps for a failed version if others have failed on the service too; else none."""
+    """Return the advice to retry, in one update, all versions that failed on the service.
+
+    Return no steps unless the secret ``name`` and at least one other have failed.
+    """
     failed = sorted(
         each for each, binding in rollout.bindings.items() if _has_newest_failed(binding)
     )

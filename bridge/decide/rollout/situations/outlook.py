@@ -1,7 +1,8 @@
-"""Says whether a service gets to a secret's version by itself, for the rules that wait for it.
+"""Says whether a service will reach a secret's version without an operator's help.
 
-The answer follows from all findings on the service. It does not depend on which of them a status
-shows, so a change in the order of ``Rank`` changes no action.
+The rules that wait for a service, such as waves, ask this. The answer follows from all findings on
+the service, not only from the finding that `status` shows. So a change in the order of ``Rank``
+changes no action.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from bridge.model.reasons import ReasonFamily, State
 _HELD_CHANGES = (Rank.CHANGE_HELD, Rank.CHANGE_HELD_WHILE_DOWN)
 
 _RANKS_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
-"""The failures that stop no update."""
+"""The ranks of the failures that are only reported, and stop no update."""
 
 
 class RolloutOutlook(Enum):
-    """The prospect of one service with regard to one secret."""
+    """Whether one secret's rollout to one service is at rest, advancing, or stuck."""
 
     AT_REST = auto()
     ADVANCING = auto()
@@ -27,7 +28,10 @@ class RolloutOutlook(Enum):
 
 
 def outlook_of(rollout: ServiceRollout, secret: str) -> RolloutOutlook:
-    """Return a service's prospect, by what the steps have found so far."""
+    """Return whether a secret's rollout to the service is at rest, advancing, or stuck.
+
+    The answer rests on the findings that this cycle has added so far.
+    """
     findings = [
         each for each in rollout.findings[secret] if each.rank not in _RANKS_WITHOUT_VERDICT
     ]

@@ -1,8 +1,11 @@
-"""Tells an outage that began with the bridge's own update from any other, so that it can page.
+"""Recognises an outage that began with the bridge's own update, so that it can raise an alert.
 
-Before the bridge updates a service that is up, it labels the version. The label stays until the
-service has stayed up again, whatever verdicts, rollbacks and further tries come in between. Tasks
-could not show that: a crash loop soon pushes the last healthy one out of Swarm's history.
+Say that `api` is up, and is about to get `db_v2`. The bridge first writes the *was-up label* on
+`db_v2`. If `api` is down while that label exists, its outage began with the update.
+
+The label stays until the service has stayed up again, whatever verdicts, rollbacks and further
+tries come in between. The tasks could not show how the outage began: a crash loop soon pushes the
+last healthy task out of Swarm's history.
 """
 
 from __future__ import annotations
@@ -34,7 +37,11 @@ def last_up_before_update(version: SecretVersion, service_id: str) -> float | No
 
 
 def was_up_label(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
-    """Return the label that precedes an update; none if the service's outage began otherwise."""
+    """Return the label to write before an update, which says that the service was up.
+
+    If the service is not up, carry over the label of the earlier update with which its outage
+    began. Without that label, or for a job or a service at 0 replicas, return an empty dict.
+    """
     service = rollout.service
     if service.runs_to_completion or not service.desired_tasks:
         return {}
@@ -42,7 +49,7 @@ def was_up_label(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
         running = (task for task in rollout.observed.tasks if task.running and task.created)
         start = max((max(0.0, task.seen - task.created) for task in running), default=None)
         return {WAS_UP + service.id: UpBeforeUpdate(rollout.context.now, start).write()}
-    # the labelled one may be pruned before the outage ends
+    # Copy the label, since the version that has it may be pruned before the outage ends.
     for version in binding.target.all_versions:
         if version.read_from and (text := version.read_from.labels.get(WAS_UP + service.id)):
             return {WAS_UP + service.id: text}
@@ -50,7 +57,10 @@ def was_up_label(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
 
 
 def track_outage_after_update(rollout: ServiceRollout, down_since: float | None) -> None:
-    """Add to the status whether a labelled service is down; drop the labels once it stays up."""
+    """Set ``status.down_after`` if the service went down with an update by the bridge.
+
+    Once the service has stayed up again, drop the labels that say it was up before the update.
+    """
     labels = versions_with_service_label(rollout, WAS_UP)
     if not labels or rollout.service.torn:
         return
@@ -81,7 +91,10 @@ def _is_down_since_update(
 def _copy_label_to_current_versions(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
-    """Copy the label after Swarm's own rollback: the failed generation is soon pruned."""
+    """Copy the ``WAS_UP`` label to the generations that Swarm's rollback has restored.
+
+    The failed generation, which has the label, is soon pruned.
+    """
     if rollout.ready or rollout.notes:
         return
     secrets = {version.secret for version in labelled}
@@ -100,7 +113,7 @@ def _drop_labels_once_up(
     service, tasks = rollout.service, rollout.observed.tasks
     has_failed = any(version.has_failed for version in labelled)
     has_failed |= service.update in ROLLED_BACK  # a lost credential leaves the version unblamed
-    if has_failed:  # the tasks from before may only live on their connections
+    if has_failed:  # older tasks may be up only thanks to their open connections
         tasks = tuple(task for task in tasks if task.created >= since)
     if not rollout.have_tasks_stayed_up(tasks, min(1, service.desired_tasks)):
         rollout.wake_when_tasks_are_steady(tasks)
@@ -132,7 +145,7 @@ def _is_up(rollout: ServiceRollout) -> bool:
 def _is_gap_caused_by_failure(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> bool:
-    """Return whether tasks are missing for another cause than a ``stop-first`` update."""
+    """Return whether tasks are missing because of a failure, not just a ``stop-first`` update."""
     if not rollout.is_in_progress or rollout.status.phase == Phase.FAILED:
         return True
     if any(rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=since)):

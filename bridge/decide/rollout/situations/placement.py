@@ -1,4 +1,9 @@
-"""A service whose update cannot be scheduled stays as it is, and holds up no other one (I8)."""
+"""Handles a service whose new tasks no node can take (I8).
+
+Say that the only node on which `api` may run is paused. A ``stop-first`` update would stop the
+running task, and start no other. So `api` keeps its version, and the new version can become good
+without it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,10 @@ from bridge.model.swarm.service import ServiceMode
 
 
 def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
-    """Hold a change while no node takes a new task: with stop-first it would cost a running one."""
+    """Hold a change while no node can take a new task.
+
+    With ``stop-first``, the update would stop a running task without replacing it.
+    """
     no_node = rollout.context.swarm.why_unschedulable(rollout.service)
     if no_node is None:
         return None
@@ -53,14 +61,17 @@ def _repairs_spec(binding: Binding) -> bool:
 
 
 def _unblocks_alias_switch(binding: Binding) -> bool:
-    """Return whether other services await the switch of an alias, which no spec may name then."""
+    """Return whether the change takes the service off an alias that is ready to be switched.
+
+    An alias cannot be switched while any spec names it, and other services wait for the switch.
+    """
     wanted = binding.wanted
     has_run = wanted is not None and (wanted.is_rollout_complete or wanted.baked_anywhere)
     return binding.on_alias and has_run
 
 
 def has_no_node_to_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether a service has no task that tries a version, and no node will take one."""
+    """Return whether the service cannot try a version, because no node takes a task with it."""
     service = rollout.service
     if rollout.context.swarm.why_unschedulable(service) is None:
         return False
@@ -74,7 +85,7 @@ def has_no_node_to_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
 
 
 def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether a service cannot try a version, and has not baked on it earlier either."""
+    """Return whether no node lets the service try a version, and it has never baked on it."""
     return not version.has_baked(rollout.service.id) and has_no_node_to_try(rollout, version)
 
 
@@ -86,7 +97,7 @@ def report_unplaced_tasks(rollout: ServiceRollout) -> None:
 
 
 def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
-    """Hold each secret whose version a global service's task on a paused node does not get."""
+    """Hold each secret whose version cannot reach a global service's task on a paused node."""
     service = rollout.service
     for binding in rollout.bindings.values():
         version = binding.current
@@ -100,7 +111,10 @@ def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
 
 
 def _report_without_task(rollout: ServiceRollout) -> None:
-    """Name the cause if a service is down for want of a node, even under an endless update."""
+    """Report a service that has no task because no node can take one.
+
+    This applies even while somebody else's update, which cannot finish, is in progress.
+    """
     service = rollout.service
     if not rollout.status.lacks_tasks or rollout.status.changes:
         return

@@ -1,7 +1,9 @@
-"""Keeps in labels what restarts push out of Swarm's task history. It blames no version.
+"""Records restarts and uptimes in labels, before Swarm's task history forgets them.
 
-With a history below 3, each read of a crash loop shows one young task, which may be the first. The
-leader notes its creation, so that every process knows the next one for a repetition.
+Say that Swarm's task history limit is below 3, and `api` is in a crash loop. Each read then shows
+only one young task, which might be the first restart. The leader stores that task's creation time,
+so that every process recognises the next young task as a further restart. No version is blamed on
+this evidence.
 """
 
 from __future__ import annotations
@@ -22,11 +24,14 @@ from bridge.model.versions.labels import RESTARTS, UPTIME
 _MAX_TRACKED_SLOTS = 10
 
 _QUIET_INTERVALS = 3
-"""A multiple of the time between two restarts."""
+"""A loop is over once no restart has come for this many of its intervals between restarts."""
 
 
 def hidden_crash_loop_expiry(rollout: ServiceRollout) -> float | None:
-    """Return until when the restarts of a service count as a loop; None if they do not."""
+    """Return until when restarts that Swarm has forgotten count as a crash loop; else None.
+
+    A loop takes two restarts in one slot. The earlier restarts come from a label.
+    """
     if not any(rollout.history.restarts_without_history(rollout.context.now)):
         return None
     expiries = []
@@ -39,7 +44,7 @@ def hidden_crash_loop_expiry(rollout: ServiceRollout) -> float | None:
 
 
 def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
-    """Note the new restarts of each service on one of its versions."""
+    """Store in a label each service's new restarts that left no trace in the task history."""
     for rollout in rollouts:
         service = rollout.service
         if service.torn or not any(rollout.history.restarts_without_history(rollout.context.now)):
@@ -52,7 +57,7 @@ def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
 
 
 def record_uptimes(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
-    """Note a server's uptime before its restarts push that out of the task history."""
+    """Store a server's uptime in a label, before restarts push it out of the task history."""
     for rollout in rollouts:
         service = rollout.service
         if service.torn or rollout.ready or rollout.status.changes:
@@ -69,7 +74,7 @@ def _version_for_labels(rollout: ServiceRollout) -> SecretVersion | None:
 
 
 def _stored_restarts(rollout: ServiceRollout) -> Restarts:
-    """Return the noted restarts that are recent, and younger than the latest update."""
+    """Return the restarts in the label that are recent, and came after the latest update."""
     service, context, labelled_version = (
         rollout.service,
         rollout.context,
@@ -85,7 +90,7 @@ def _stored_restarts(rollout: ServiceRollout) -> Restarts:
 
 
 def _stored_and_new_restarts(rollout: ServiceRollout) -> Restarts:
-    """Return the noted restarts together with those that this read shows."""
+    """Return the last two restart times of each slot, from the label and the present tasks."""
     if rollout.service.runs_to_completion or seems_a_worker(rollout.service, rollout.context.swarm):
         return {}
     restarts = dict(_stored_restarts(rollout))
