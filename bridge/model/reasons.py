@@ -76,7 +76,7 @@ class Reason(StrEnum):
     def __new__(cls, value: str, *traits: Enum) -> Self:
         """Create a member. A missing or misplaced trait fails at import."""
         if tuple(map(type, traits)) != (ReasonFamily, Owner, Alert, EffectOfExpiry):
-            raise TypeError(f"{value} needs a Family, an Owner, an Alert and an Expiry")
+            raise TypeError(f"{value} needs a ReasonFamily, Owner, Alert and EffectOfExpiry")
         reason = str.__new__(cls, value)
         reason._value_ = value
         vars(reason).update(zip(("family", "owner", "alert", "expiry"), traits, strict=True))

@@ -158,8 +158,7 @@ class FileFields:
 
     Attributes:
         target: A file name below ``/run/secrets``, or an absolute path elsewhere. Always in short
-            form: ``x`` for ``/run/secrets/x``. Unrelated to
-            ``decide.versions.target.SecretTarget``, which selects a version.
+            form: ``x`` for ``/run/secrets/x``.
         uid, gid: The owner, as digits.
         mode: Permission bits, such as ``0o400``.
         file: The entry of the secret's ``files`` that these fields apply to; empty for all.

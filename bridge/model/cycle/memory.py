@@ -23,8 +23,6 @@ from bridge.model.versions.source import Identity
 class TaskWatch:
     """This process's observations of one service's tasks during a rollout.
 
-    Unrelated to ``loop.watch.Observer``, which observes Vault and the swarm.
-
     Attributes:
         wanted: Ids of the Docker secrets that the tasks should hold.
         frame: The template hash: a fingerprint of the TaskTemplate without its secrets.
