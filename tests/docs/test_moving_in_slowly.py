@@ -11,7 +11,7 @@ from tests.docs import hand_rotated
 from tests.docs.diffs import patched
 from tests.docs.hand_rotated import CONVERT, COPY, KINDS, PAGE
 from tests.docs.stack_site import site
-from tests.docs.test_first_week import Team, _example, _for_the_company
+from tests.docs.team import Team, example_of, for_the_company
 from tests.support.company import Company
 from tests.support.processes import eventually
 
@@ -120,7 +120,7 @@ def test_a_pair_with_the_aliases_names_announces_its_restart(site, is_postponed)
     hand_rotated.install(team.site)
     team.site.follow(PAGE, CONVERT)
     entries = team.entries_file()
-    entries.write_text(patched(entries.read_text(), _for_the_company(_example(CONVERT, "diff"))))
+    entries.write_text(patched(entries.read_text(), for_the_company(example_of(CONVERT, "diff"))))
     team.site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{KINDS}")
     team.site.follow(PAGE, COPY)
     team.sh("vault-bridge policy --commands | sh")
