@@ -62,9 +62,9 @@ has_failures_delaying_success       A failure on the       last 60 s; the  If a 
                                     with two failures on   in the last 10  did not help, the next
                                     any versions.          min             one waits longer.
 
-must_delay_success                  As above, or a young   as above; a     Confirmation and new
-                                    task whose             task is young   ``unused`` labels wait.
-                                    predecessors Swarm     for 60 s
+must_delay_success                  As above, or a young   as above; a     Delays confirmation,
+                                    task whose             task is young   `wait`, and new
+                                    predecessors Swarm     for 60 s        ``unused`` labels.
                                     may have forgotten.
 
 has_recent_failures                 One failure on the     last 10 min     No older value counts
@@ -84,9 +84,10 @@ TaskHistory.is_down                 No task runs, and a    now             Repor
                                     failed run, or Swarm                   Even an old verdict
                                     has given up.                          can be withdrawn.
 
-TaskHistory.fails_in_every_slot     No task stays up, and  Swarm's whole   The service's update is
+TaskHistory.fails_in_every_slot     No task stays up,      Swarm's whole   The service's update is
                                     each slot has two      task history    queued as a repair.
-                                    failed runs.
+                                    failed runs, and one
+                                    has just failed.
 
 fails_on_new_and_previous_version   Labels show that the   until the       Healthy services do not
                                     service was up before  service has     get the version. If it

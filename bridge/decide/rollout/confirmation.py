@@ -90,8 +90,8 @@ def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
 def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return when a service of known kind will have confirmed the version.
 
-    Return 0 if it already has, and infinity if no task is on course to do so. Setting ``kind:
-    server`` makes the kind known, but confirms nothing: exits with 0 then count as failures.
+    Return 0 if it already has, and infinity if no task is on course to do so. Declaring the service
+    a server makes its kind known, but confirms nothing: exits with 0 then count as failures.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
     if not _rests_on(rollout, version):

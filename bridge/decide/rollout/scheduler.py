@@ -176,11 +176,11 @@ def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
 def _own_service_and_predecessors(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
-    """Return the bridge's own service, and the services that are updated before it.
+    """Return the bridge's own service, and the services that get a version no newer than its own.
 
-    Those are the services that get a version no newer than the bridge's. They come first because
-    the restarted bridge may not become leader at once. Return None and an empty list if the
-    bridge's service has no admitted change, or is to be rolled back.
+    The list includes the bridge's service. The others in it are updated first, because the
+    restarted bridge may not become leader at once. Return None and an empty list if the bridge's
+    service has no admitted change, or is to be rolled back.
     """
     own = next((r for r in rollouts if r.ready and is_bridge_service(r.service, context)), None)
     if own is None or own.rolls_back:
@@ -231,7 +231,8 @@ def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
     """Return whether the service is down, even if its tasks have only exited with 0.
 
     The answer only affects the order of updates, and neither confirms nor blames a version. So it
-    is enough that `status` reports the service as unhealthy. A worker between two runs is not down.
+    is enough that no task runs, one has exited with 0, and `status` reports the service as
+    unhealthy. A worker between two runs is not down.
     """
     if rollout.history.is_down():
         return True

@@ -83,9 +83,11 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
 
 
 def _fails_for_another_cause(rollout: ServiceRollout) -> bool:
-    """Return whether the service was failing before its open rollout, or has a failed release.
+    """Return whether something other than the open rollout may be why the service fails.
 
-    Any of its secrets may then be the cause, or several, so all changes share the next update.
+    That is so if the service has a failed release, or if it lacks tasks and was already failing
+    before the rollout. Any of its secrets may then be the cause, or several, so all changes share
+    the next update.
     """
     status = rollout.status
     if failed_release_of(rollout):

@@ -179,10 +179,11 @@ def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> s
 def quarantine_failed_alias_version(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine a failed version for all services if the alias still holds that version.
+    """Quarantine a failed candidate for all services if some still use it through the alias.
 
-    Other services that use the alias have no reason of their own to leave it, so the alias could
-    not be switched. Each deploy would then give the failed version to the failing service again.
+    Those services have no reason of their own to leave the version, so the alias could not be
+    switched. Each deploy would then give the version to the failing service again. Nothing is
+    quarantined without an older good version.
     """
     staying = {}
     for rollout in rollouts:

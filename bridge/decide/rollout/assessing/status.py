@@ -438,8 +438,9 @@ def _exits_message(rollout: ServiceRollout) -> str:
 def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the rollout goes on although one of its new tasks has died.
 
-    That is so right after a scale-up. It is also so once the service has baked again, if its
-    versions are proven, or one of them is being retried for lack of a verdict.
+    That is so if the service got the version at 0 replicas, and these are its first tasks. It is
+    also so once the service has baked again, if the changed versions are proven, or if one of them
+    is being retried for lack of a verdict.
     """
     if any(change.record.untried for change in changes):
         # It was just scaled up, and its database may be starting too. Repeated crashes make the

@@ -436,8 +436,8 @@ def _keeps_present_version(
 ) -> bool:
     """Return whether ``current`` takes the place of ``wanted`` as the service's wanted version.
 
-    That is so while ``current`` is a suspect that is being tried alone, and if ``wanted`` is only
-    the newest version that an adoption's quarantine leaves to the service.
+    That is so while ``current`` is a suspect that is being tried alone. It is also so if ``wanted``
+    is outdated itself, because an adoption has quarantined a newer version for the service.
     """
     if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
         return True  # any write would replace the suspect's one try
@@ -620,7 +620,8 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
     """Return the hold if another Docker secret is in the way of the wanted version; else None.
 
     Another secret may occupy the file's name. Or the service may have a Docker secret without the
-    bridge's labels that is newer than ``wanted``, and so may hold a newer value.
+    bridge's labels that is newer than ``wanted``, and so may hold a newer value. That does not
+    matter if ``wanted`` is Vault's current version.
     """
     if binding.files.hold or binding.target.current == wanted.identity:
         return binding.files.hold

@@ -100,10 +100,11 @@ def referenced_version_ids(references: References | None) -> frozenset[str]:
 
 
 def _usable_baseline(case: _RollbackInput) -> References | None:
-    """Return the references from before the rollout, if the service may return to them.
+    """Return the references from before the open rollout, if the service may return to them.
 
-    Return None if their version has since been blamed for a failure of the service, was rolled back
-    by an operator, or is withheld. An empty tuple is a valid target: the service had no file before
+    Return None if their version is withheld or invalid, was blamed for a failure of the service, or
+    was rolled back by an operator. Also return None if they cannot be restored, or if the open
+    rollout is itself a rollback. An empty tuple is a valid target: the service had no file before
     the rollout.
     """
     target = case.target
@@ -127,7 +128,8 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
 def _restorable_references(recorded: References, case: _RollbackInput) -> References | None:
     """Return the recorded references, each pointing to a Docker secret that still exists.
 
-    Return None if that is impossible, or if restoring them would not change the spec.
+    A removed Docker secret is replaced by a copy of its bytes. Return None if there is no copy, or
+    if the service's spec already has that copy.
     """
     references = tuple(_existing_reference(ref, case.swarm) for ref in recorded)
     ids = {reference["SecretID"] for reference in references}
@@ -246,7 +248,8 @@ def rollback_target(
 ) -> Rollback | None:
     """Return the rollback that the service needs; None if it may stay, or roll forward.
 
-    The first rule that finds a rollback target decides. If none does, the result has no target.
+    The first rule that finds a rollback target decides. If the service must leave a quarantined
+    version and has nowhere to go, the ``Rollback`` has no target.
     """
     block, mark = current.block_for(service.id), _quarantine_to_follow(current, service, target)
     if not (block or mark) or current not in target.mirrors:

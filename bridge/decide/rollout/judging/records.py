@@ -1,7 +1,7 @@
 """Writes and drops the labels in which a version stores the state of its rollouts.
 
 - A *roll record* is written before a service's update, and holds the baseline. It is *open* until
-  the service has baked, and is then *closed*.
+  the service has baked and proved the version, and is then *closed*.
 - A *quarantine* keeps the version from one service, or from all.
 - A *block* says that the new tasks could not start. The rollout is retried with backoff.
 """
@@ -141,7 +141,8 @@ def _new_record(
 ) -> RollRecord:
     """Return the roll record for the service's next update.
 
-    If the update replaces an unproven version, the record keeps the baseline of that version.
+    If the update replaces an unproven version, the record normally keeps the baseline from that
+    version's rollout.
     """
     service, swarm = rollout.service, rollout.context.swarm
     replaced = _unproven_record(rollout, binding.current)
@@ -216,9 +217,10 @@ def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: Sec
 
 
 def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
-    """Return whether no secret can be the reason why the service's tasks exit.
+    """Return whether the bridge has no reason to doubt any of the service's secrets.
 
     That is so without an open rollout, a due rollback, an invalid credential or a broken spec.
+    Otherwise a secret may be why the service's tasks exit.
     """
     if rollout.status.changes:
         return False

@@ -130,11 +130,12 @@ def _reverted_with_a_candidate(failure: FailedUpdate, version: SecretVersion) ->
 
 
 def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
-    """Return whether another secret, whose change is still pending, may explain the failure.
+    """Return whether another secret may explain the failure.
 
-    This applies only if the service was failing before the update, or had not baked on an earlier
-    version. The other secret may be the cause even if its version is good, since a value can stop
-    working after ``bake``.
+    That secret must have a pending change or a credential that may be invalid, and not be paused.
+    It may be the cause even if its version is good, since a value can stop working after ``bake``.
+    This applies only if the service was failing before the update, or never finished the rollout of
+    an earlier version.
     """
     rollout, service_id = failure.rollout, failure.rollout.service.id
     mark = version.asides.get(service_id)
@@ -326,7 +327,8 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     """Treat a failure on a proven version as the service's own fault.
 
     The service normally stays on the version. The version is quarantined for the service only if
-    the update was already undone, or if the service has a former version to return to.
+    the update was already undone, if an operator's rollback led to the version, or if the version
+    became good while the service stayed on an older good version.
     """
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:

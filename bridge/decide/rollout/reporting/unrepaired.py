@@ -72,7 +72,11 @@ def report_failing_while_held(rollout: ServiceRollout) -> None:
 
 
 def withholds_update(hold: Hold) -> bool:
-    """Return whether a hold keeps an update from a service until an operator lifts the hold."""
+    """Return whether a hold may keep an update from a service for long, as a pause does.
+
+    An operator can act on these holds, though some of them, such as a closed window, also end by
+    themselves.
+    """
     if not hold.service:
         return False
     if hold.reason.family in (ReasonFamily.GATE, ReasonFamily.WITHDRAWN):

@@ -61,9 +61,10 @@ def _repairs_spec(binding: Binding) -> bool:
 
 
 def _unblocks_alias_switch(binding: Binding) -> bool:
-    """Return whether the change takes the service off an alias that is ready to be switched.
+    """Return whether the change takes the service off an alias, to a version that has baked.
 
-    An alias cannot be switched while any spec names it, and other services wait for the switch.
+    The version must be good, or have baked on some service. An alias cannot be switched while any
+    spec names it, and other services wait for the switch.
     """
     wanted = binding.wanted
     has_run = wanted is not None and (wanted.is_rollout_complete or wanted.baked_anywhere)
