@@ -49,7 +49,7 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
-from bridge.model.content.flaws import describe_flaws, flaws_of, warning_of
+from bridge.model.content.flaws import describe_flaws, flaw_warning, flaws_of
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import (
     Action,
@@ -324,7 +324,7 @@ class Applier:
         if damage := new_flaws(flaws, fields, action.predecessors, read, comparer.has_same_bytes):
             return self._refusal_outcome(action, Reason.CONTENT_DAMAGED, describe_flaws(damage))
         labels = {**action.labels, **lease_labels}
-        if warning := warning_of(flaws):
+        if warning := flaw_warning(flaws):
             labels[FLAWS] = warning
         return self._store_with_history_labels(action, data, labels, comparer, read)
 
@@ -345,7 +345,7 @@ class Applier:
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
         labels = labels | same_content_labels(self._swarm, action, data, comparer)
         if action.content.lease:
-            labels |= self._lease_manager.read_user_place_label(action.content.lease.role)
+            labels |= self._lease_manager.read_user_location_label(action.content.lease.role)
         dates = content_dates_of(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()

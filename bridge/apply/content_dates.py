@@ -54,7 +54,7 @@ def content_dates_of(
         return None
     files = {file: min(times.get(file, created), created, key=parse_nanoseconds) for file in data}
     dates = ContentDates.of(files, earlier.ageless)
-    return replace(dates, unchanged=_is_unchanged(action, dates))
+    return replace(dates, unchanged=_is_not_a_rotation(action, dates))
 
 
 def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) -> bool:
@@ -64,7 +64,7 @@ def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) ->
     return action.identity.created not in dates.files.values()
 
 
-def _is_unchanged(action: CreateSecret, dates: ContentDates) -> bool:
+def _is_not_a_rotation(action: CreateSecret, dates: ContentDates) -> bool:
     earlier = action.earlier_content
     if not dates.is_older_than(action.identity.created):
         return False

@@ -76,13 +76,13 @@ class SwarmWithLabelCopies(SwarmWrapper):
 
     def _refresh_copy_holders(self) -> None:
         before, self._copy_holders = self._copy_holders, {}
-        for keepers in self._copy_holders_in(self._view):
-            name = keepers.name
-            if keepers == before.get(name):
+        for holders in self._copy_holders_in(self._view):
+            name = holders.name
+            if holders == before.get(name):
                 self._copy_holders[name] = before[name]
             else:
-                self._copy_holders[name] = keepers
-                self._due[name] = list(keepers.label_writes())
+                self._copy_holders[name] = holders
+                self._due[name] = list(holders.label_writes())
         self._due = {name: self._due[name] for name in self._copy_holders}
 
     def _copy_holders_in(self, view: SwarmView) -> Iterator[CopyHolders]:
@@ -103,10 +103,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
         """Yield the one write that brings the copies in the state config up to date."""
         present = labels_held_for_others(self._view.copies)
         wanted: dict[str, str] = {}
-        for name, keepers in self._copy_holders.items():
-            if keepers.in_state_config and self._due[name]:  # its keepers get their copies first
-                wanted |= {COPY + id_: present[COPY + id_] for id_ in keepers.in_state_config}
-            wanted |= keepers.copies_for_state_config
+        for name, holders in self._copy_holders.items():
+            if holders.in_state_config and self._due[name]:  # its keepers get their copies first
+                wanted |= {COPY + id_: present[COPY + id_] for id_ in holders.in_state_config}
+            wanted |= holders.copies_for_state_config
         if wanted != present and self._view.has_state:
             put = {label: text for label, text in wanted.items() if present.get(label) != text}
             drop = {label: text for label, text in present.items() if wanted.get(label) != text}
@@ -138,18 +138,18 @@ class SwarmWithLabelCopies(SwarmWrapper):
         The alias gets them when it is created, since a deploy may follow at once and leave it as
         the only Docker secret that a spec names.
         """
-        keepers = self._copy_holders.get(version.secret)
-        return keepers.copies | keepers.copy_of(version) if keepers else {}
+        holders = self._copy_holders.get(version.secret)
+        return holders.copies | holders.copy_of(version) if holders else {}
 
     def saved_foreign_labels(self, secret: str) -> dict[str, dict[str, str]]:
         """Return the saved labels that other tools had put on a secret's aliases, by alias name."""
-        keepers = self._copy_holders.get(secret)
+        holders = self._copy_holders.get(secret)
         return {
             label.removeprefix(FOREIGN_LABELS): read_foreign_labels(text)
-            for keeper in (keepers.existing if keepers else ())
-            for label, text in keeper.labels.items()
+            for holder in (holders.existing if holders else ())
+            for label, text in holder.labels.items()
             if label.startswith(FOREIGN_LABELS)
-            and keeper.id in self._copy_holders[secret].holder_ids
+            and holder.id in self._copy_holders[secret].holder_ids
         }
 
     def save_foreign_labels(self, alias: Alias) -> dict[str, str]:
@@ -160,9 +160,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
         labels = _labels(self._swarm.secret(alias.id))
         label, text = FOREIGN_LABELS + alias.name, write_foreign_labels(labels)
         if text or alias.name in self.saved_foreign_labels(alias.secret):
-            for keeper_id in self._copy_holder_ids(alias.secret, label):
-                if keeper_id not in self._view.alias_by_id:
-                    self._write_label(keeper_id, label, text)
+            for holder_id in self._copy_holder_ids(alias.secret, label):
+                if holder_id not in self._view.alias_by_id:
+                    self._write_label(holder_id, label, text)
         return foreign_labels(labels)
 
     # --- calls that may concern a removed version ------------------------------------------------
@@ -190,8 +190,8 @@ class SwarmWithLabelCopies(SwarmWrapper):
         if copy.revision != index:
             raise OutOfSequence(f"the copy of {name} was changed in the meantime")
         text = write_copy(replace(copy, labels=labels, revision=index + 1))
-        keeper_ids = self._copy_holder_ids(copy.labels[SECRET], COPY + secret_id)
-        written = [self._write_label(keeper_id, COPY + secret_id, text) for keeper_id in keeper_ids]
+        holder_ids = self._copy_holder_ids(copy.labels[SECRET], COPY + secret_id)
+        written = [self._write_label(holder_id, COPY + secret_id, text) for holder_id in holder_ids]
         if self._is_in_state_config(secret_id):
             written.append(
                 update_existing_state(self._swarm, self._instance, {COPY + secret_id: text}, {})
@@ -205,13 +205,13 @@ class SwarmWithLabelCopies(SwarmWrapper):
         If a copy were left, the next read of the swarm would show the version again.
         """
         version = self._view.version_by_id.get(secret_id)
-        keepers = self._copy_holders.get(version.secret) if version else None
+        holders = self._copy_holders.get(version.secret) if version else None
         label = COPY + secret_id
-        if keepers and (
-            label in keepers.copies or any(label in s.labels for s in keepers.existing)
+        if holders and (
+            label in holders.copies or any(label in s.labels for s in holders.existing)
         ):
-            for keeper_id in self._copy_holder_ids(keepers.name, label):
-                self._write_label(keeper_id, label, None)
+            for holder_id in self._copy_holder_ids(holders.name, label):
+                self._write_label(holder_id, label, None)
         if self._is_in_state_config(secret_id):
             update_existing_state(self._swarm, self._instance, {}, {label: None})
         if not self._is_removed(secret_id):
@@ -229,14 +229,14 @@ class SwarmWithLabelCopies(SwarmWrapper):
 
     def _latest_copy(self, secret_id: str) -> LabelCopy:
         version = self._view.version_by_id[secret_id]
-        keepers = []
-        for keeper_id in self._copy_holder_ids(version.secret, COPY + secret_id):
+        holders = []
+        for holder_id in self._copy_holder_ids(version.secret, COPY + secret_id):
             with suppress(NotFound):
-                keepers.append(_labels(self._swarm.secret(keeper_id)))
+                holders.append(_labels(self._swarm.secret(holder_id)))
         if self._is_in_state_config(secret_id):
             config = self._swarm.config(state_config_name(self._instance))
-            keepers.append(_labels(config) if config else {})
-        copy = latest_copies(keepers).get(secret_id)
+            holders.append(_labels(config) if config else {})
+        copy = latest_copies(holders).get(secret_id)
         if copy is None:
             raise NotFound(f"no copy of {version.docker_name} is left")
         return copy
@@ -244,31 +244,31 @@ class SwarmWithLabelCopies(SwarmWrapper):
     def _is_in_state_config(self, secret_id: str) -> bool:
         """Return whether the state config has, or is due to get, a copy of a version's labels."""
         version = self._view.version_by_id.get(secret_id)
-        keepers = self._copy_holders.get(version.secret) if version else None
-        if keepers is None:
+        holders = self._copy_holders.get(version.secret) if version else None
+        if holders is None:
             return False
         return (
-            secret_id in keepers.in_state_config
-            or COPY + secret_id in keepers.copies_for_state_config
+            secret_id in holders.in_state_config
+            or COPY + secret_id in holders.copies_for_state_config
         )
 
     def _copy_holder_ids(self, secret: str, label: str) -> list[str]:
         """Return the ids of a secret's Docker secrets that have ``label`` or should get copies."""
-        keepers = self._copy_holders.get(secret)
-        if keepers is None:
+        holders = self._copy_holders.get(secret)
+        if holders is None:
             return []
-        return [s.id for s in keepers.existing if s.id in keepers.holder_ids or label in s.labels]
+        return [s.id for s in holders.existing if s.id in holders.holder_ids or label in s.labels]
 
-    def _write_label(self, keeper_id: str, label: str, text: str | None) -> bool:
+    def _write_label(self, holder_id: str, label: str, text: str | None) -> bool:
         """Set a label on a Docker secret, or drop it if ``text`` is None.
 
         Return False if the Docker secret no longer exists.
         """
         try:
             if text is None:
-                write_labels(self._swarm, keeper_id, {}, [label])
+                write_labels(self._swarm, holder_id, {}, [label])
             else:
-                write_labels(self._swarm, keeper_id, {label: text})
+                write_labels(self._swarm, holder_id, {label: text})
         except NotFound:
             return False
         return True

@@ -178,7 +178,7 @@ class LeaseManager:
 
     mint = issue  # released name
 
-    def read_user_place_label(self, role: Source) -> dict[str, str]:
+    def read_user_location_label(self, role: Source) -> dict[str, str]:
         """Read a database role; return a label that says where it creates and drops its users.
 
         This is for a lease that a pipeline has obtained and written to KV. After an error from
@@ -213,8 +213,8 @@ class LeaseManager:
             credential.let_go()
             raise  # it ends the cycle, and nothing is issued until the swarm is back
         except (BridgeError, KeyError, ValueError, TypeError) as error:
-            user_place = UserLocation.read(action.labels.get(USER_LOCATION, ""))
-            if credential.let_go() is False or (user_place and user_place.drops_in_wrong_database):
+            location = UserLocation.read(action.labels.get(USER_LOCATION, ""))
+            if credential.let_go() is False or (location and location.drops_in_wrong_database):
                 raise LeaseNotRevoked(error, credential.fields.get("username")) from None
             raise
         if outcome.result != Result.DONE:

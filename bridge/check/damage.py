@@ -15,7 +15,7 @@ from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.content.flaws import describe_flaws, flaws_of, warning_of
+from bridge.model.content.flaws import describe_flaws, flaw_warning, flaws_of
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.versions.source import Identity
@@ -60,5 +60,5 @@ class DamageCheck:
             message = f"{subject}: {describe_flaws(damage)}; {steps}"
             cause = refused_content(secret.name, reason)
             return Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
-        warning = warning_of(flaws)
+        warning = flaw_warning(flaws)
         return Finding(Level.WARNING, where, f"{subject}: {warning}") if warning else None

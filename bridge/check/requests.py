@@ -9,7 +9,7 @@ from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.observe.vault.requests import PERIOD, read_versions
-from bridge.report.vault_status.requests import reading_rules
+from bridge.report.vault_status.requests import request_reader_rules
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 
@@ -22,7 +22,7 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
     if settings.requests is None:
         return
     path = KvPath(settings.namespace, settings.requests.mount, settings.requests.path(instance))
-    _, data_rule = rules = reading_rules(instance, settings)
+    _, data_rule = rules = request_reader_rules(instance, settings)
     try:
         granted = vault.capabilities([rule.path for rule in rules])
     except VaultError as error:

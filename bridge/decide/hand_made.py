@@ -18,7 +18,7 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.hand_made import listed_names, write_names
+from bridge.model.stored.hand_made import hand_made_names_in, write_hand_made_names
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, hand_made_in_use
@@ -76,7 +76,7 @@ def _hand_made_of_removed_entry(
 ) -> list[DockerSecret]:
     names: set[str] = set()
     for version in versions:
-        names.update(_usual_names(version), listed_names(version))
+        names.update(_usual_names(version), hand_made_names_in(version))
     return swarm.hand_made_named(sorted(names))
 
 
@@ -101,7 +101,7 @@ def record_hand_made_names(
         docker_name = each.docker_secret.name
         if each.secret == newest.secret and not any(is_hand_made(n, docker_name) for n in usual):
             names.add(docker_name)
-    if not names.issubset(listed_names(newest)):
+    if not names.issubset(hand_made_names_in(newest)):
         why = f"it records that the hand-made {', '.join(sorted(names))} may have a former value"
-        put = {HAND_MADE: write_names(names)}
+        put = {HAND_MADE: write_hand_made_names(names)}
         yield Annotate.for_version(newest, reason=Reason.HAND_MADE_IN_USE, why=why, put=put)

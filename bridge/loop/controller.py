@@ -377,9 +377,9 @@ class Loop:
         with self.listening(), self._reconciler.watching(self._wakeup.wake):
             # Most of a timeout is left for the work that the first decision may find.
             self._reconciler.defer_next_decision(inf if timeout is None else timeout / 10)
-            step = self._step_until_complete(vault=True)
+            step = self._step_again_if_lead_is_lost(vault=True)
             if apply_fields and self._request_file_field_changes(step, names):
-                step = self._step_until_complete()
+                step = self._step_again_if_lead_is_lost()
             self._ask_leader_to_read_vault(step)
             while not (self._is_finished(step, selection) or self._cancellation.is_stop_requested):
                 self._require_same_configuration(step)
@@ -391,7 +391,7 @@ class Loop:
                 self._pause(self.pause_after(step, deadline))
                 began = self._clock.boot()
                 with suppress(Cancelled):
-                    step = self._step_with_retry(deadline)
+                    step = self._step_with_retry_while_unreachable(deadline)
         if progress:
             progress(self._cycle_report(step, began))
         _require_known(selection, step.world, step.plan)  # its tree may have been unreadable
@@ -469,7 +469,7 @@ class Loop:
         self._reconciler.swarm_cache.invalidate_all()  # the write's event may miss the next cycle
         return True
 
-    def _step_until_complete(self, *, vault: bool = False) -> CycleResult:
+    def _step_again_if_lead_is_lost(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle, and start it again if the leader's lease is lost midway.
 
         Raises ``Cancelled`` after a stop request.
@@ -481,7 +481,7 @@ class Loop:
                 if self._cancellation.is_stop_requested:
                     raise
 
-    def _step_with_retry(self, deadline: float | None) -> CycleResult:
+    def _step_with_retry_while_unreachable(self, deadline: float | None) -> CycleResult:
         """Run one cycle, and retry while the swarm does not answer.
 
         It retries for ``SWARM_ELECTION_TIMEOUT`` seconds.
@@ -491,7 +491,7 @@ class Loop:
         )
         while True:
             try:
-                step = self._step_until_complete()
+                step = self._step_again_if_lead_is_lost()
             except ELECTION_ERRORS as error:
                 if self._clock.boot() >= retry_until:
                     raise

@@ -138,7 +138,7 @@ class CyclePlanner:
             due = cycle.due_plan
             if needs_full_read(due) and not cycle.has_full_read:
                 cycle = self.decide_after_full_read(cycle, memory)
-            elif (ids := self._unconfirmed_ids(due, read_ids)) is not None:
+            elif (ids := self._ids_to_read_again(due, read_ids)) is not None:
                 read_ids = ids | (read_ids or set())
                 swarm = self._observer.swarm.read_again(ids)
                 if swarm is not cycle.world.swarm:
@@ -182,7 +182,7 @@ class CyclePlanner:
             cycle.resolved, memory, cycle.world, outcomes, self._clock()
         )
 
-    def _unconfirmed_ids(self, plan: Plan, read_ids: set[str] | None) -> set[str] | None:
+    def _ids_to_read_again(self, plan: Plan, read_ids: set[str] | None) -> set[str] | None:
         """Return the ids of the services and Docker secrets to read again before a plan's writes.
 
         None means that no read is needed. An empty set means that only the state config and the

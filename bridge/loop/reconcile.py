@@ -13,7 +13,7 @@ from bridge.config import Configuration
 from bridge.decide.credentials.outage import ids_retired_by
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
-from bridge.decide.status.unchecked import generations_to_precheck, with_unchecked_reasons
+from bridge.decide.status.unchecked import generations_to_precheck, with_unchecked_causes
 from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, PendingEvidence
 from bridge.evidence.records import Author
@@ -342,7 +342,7 @@ class Reconciler:
         # Publish the problems and begin the evidence. Without evidence, a plan may be held.
         world = cycle.world
         checkable = generations_to_precheck(cycle.resolved.desired, world.swarm)
-        plan = with_unchecked_reasons(cycle.plan, self._wiring.rechecks.unchecked(checkable))
+        plan = with_unchecked_causes(cycle.plan, self._wiring.rechecks.unchecked(checkable))
         self._write_problems(plan, world)
         plan = self._auditor.begin_cycle(world, plan)
         self._state_log.log_changes(plan)
@@ -369,7 +369,7 @@ class Reconciler:
         The next cycle may come much later. Perhaps no spec names that version, so a clean-up could
         remove its Docker secret, and only a copy could restore the labels.
         """
-        if any(map(_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
+        if any(map(_has_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
                 self._applier.update_label_copies(
                     self._observer.swarm.read_changes(), self._must_not_act
@@ -469,7 +469,7 @@ class Reconciler:
         self._planning.clear_cache()
 
 
-def _stored_lease_or_quarantine(outcome: Outcome) -> bool:
+def _has_stored_lease_or_quarantine(outcome: Outcome) -> bool:
     """Return whether an action has recorded a generation or a quarantine."""
     action = outcome.action
     quarantines = isinstance(action, Annotate) and action.quarantine_count > 0

@@ -547,9 +547,9 @@ UNREACHABLE = _reasons_in(ReasonFamily.VAULT_AWAY, ReasonFamily.DB_AWAY)
 # Vault no longer has or grants something, as after a restore.
 GONE_FROM_VAULT = _reasons_in(ReasonFamily.MISSING) | {Reason.PERMISSION_DENIED}
 NOT_CONFIGURED = _reasons_in(ReasonFamily.UNMAPPED)
-NEEDS_NOBODY = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
+NO_ALERT_REASONS = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
 
-HOLDS_ROTATION = frozenset((Reason.WINDOW_CLOSED, Reason.RETIRING, Reason.LEASE_ENDING))
+ROTATION_DELAY_REASONS = frozenset((Reason.WINDOW_CLOSED, Reason.RETIRING, Reason.LEASE_ENDING))
 """Reasons that delay a new credential although one is due or requested."""
 
 

@@ -19,7 +19,7 @@ from bridge.decide.versions.adoption import (
 )
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.content.flaws import flaws_of, warning_of
+from bridge.model.content.flaws import flaw_warning, flaws_of
 from bridge.model.content.newlines import newline_variants, without_newline
 from bridge.model.content.payload import Concealed, render
 from bridge.model.cycle.world import World
@@ -275,7 +275,7 @@ def _render_version(
         fields = kind_of(identity.source).read_version(vault, identity)
         if fields is not None:
             data = render(fields, secret.content)
-            return data, warning_of(flaws_of(fields, secret.content, {"": data}))
+            return data, flaw_warning(flaws_of(fields, secret.content, {"": data}))
     except VaultRefused:
         if needed:
             raise

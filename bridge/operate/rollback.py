@@ -10,7 +10,7 @@ from bridge.decide.versions.commands import (
     default_rollback_target,
     destroyed_hint,
     destroyed_message,
-    previous_sound_version,
+    previous_unfailed_version,
     requested_rollback_target,
     to_option_value,
 )
@@ -139,7 +139,7 @@ def _rollback_target(
         WishRefused: There is neither.
     """
     target = default_rollback_target(versions, pending, vault_is_ahead=vault_is_ahead)
-    target = target or previous_sound_version(versions, pending, vault_is_ahead=vault_is_ahead)
+    target = target or previous_unfailed_version(versions, pending, vault_is_ahead=vault_is_ahead)
     if target is None:
         message = f"there is no earlier version of {name} that can be used"
         if len(versions) > 1:

@@ -242,7 +242,7 @@ class Day:
 
     def _follow(self, name, actions):
         record = self.record
-        commands = {each.form: each for each in actions if isinstance(each, Command)}
+        commands = {each.name_with_flag: each for each in actions if isinstance(each, Command)}
         if any(str(action).startswith("stop the deploys") for action in actions):
             self.agenda.clear()
             record.followed.append("no deploys")

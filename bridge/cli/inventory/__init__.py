@@ -46,14 +46,18 @@ def list_command(
     from bridge.cli.inventory.reader import read_listings
     from bridge.cli.wait.environment import connect
     from bridge.report.vault_status import inventory_output
-    from bridge.report.vault_status.inventory import listings_exit_code, only_overdue, rows_of
+    from bridge.report.vault_status.inventory import (
+        listings_exit_code,
+        rows_of,
+        with_only_overdue_rows,
+    )
 
     with connect(os.environ) as vault:
         listings, now = read_listings(vault, prefixes, instances)
     if overdue:
         for note in inventory_output.notes_on_max_age(listings):
             say(note, err=True)
-        listings = [only_overdue(listing) for listing in listings]
+        listings = [with_only_overdue_rows(listing) for listing in listings]
     if options.as_json:
         print_json(inventory_output.json_of(listings))
     elif as_csv:

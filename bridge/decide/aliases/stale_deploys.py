@@ -96,14 +96,14 @@ def plan_stale_deploy_reports(
                 )
                 if decision:
                     decisions.append(decision.for_secret(target.secret.name))
-            if notes := tuple(_forget_former_users(target, services, context)):
+            if notes := tuple(_drop_labels_of_former_users(target, services, context)):
                 decisions.append(
                     Decision(chains=independent_chains(*notes)).for_secret(target.secret.name)
                 )
     return merge_decisions(decisions)
 
 
-def _forget_former_users(
+def _drop_labels_of_former_users(
     target: SecretTarget, services: RolloutDecision, context: Context
 ) -> Iterator[Annotate]:
     """Yield the writes that drop the stale-deploy labels of services without the secret.
@@ -147,7 +147,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     notices = []
     warning_ends = parse_seconds(deploy.at) + WARNING_DURATION
     lasts = context.now < warning_ends or (case.service.stack and not deploy.named)
-    if lasts and not _is_corrected(case, deploy):
+    if lasts and not _was_advice_followed(case, deploy):
         steps = () if deploy.named else steps_for_restored_file(case.binding)
         message = _stale_deploy_message(case, deploy)
         waits = _awaits_repair(case, deploy)
@@ -212,7 +212,7 @@ def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iter
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=label)
 
 
-def _is_corrected(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
+def _was_advice_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether the operator seems to have followed the advice about a stale deploy.
 
     After a deploy that named a retired version, the secret must have gained an alias. After a

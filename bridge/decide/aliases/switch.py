@@ -235,7 +235,7 @@ class _AliasSwitch:
         if pause := pause_of(self._swarm.pauses, name):
             return Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
         opening = next_window_opening(context.rollout.windows, context.now)
-        if opening is None or self._aliases.urgent or self._is_current_value_expiring():
+        if opening is None or self._aliases.urgent or self._must_leave_held_version():
             return None
         if is_approved_outside_windows(self._version, self._swarm):
             return None
@@ -244,7 +244,7 @@ class _AliasSwitch:
         message = f"its alias is switched at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
 
-    def _is_current_value_expiring(self) -> bool:
+    def _must_leave_held_version(self) -> bool:
         held = self._aliases.held
         return held is not None and held.id in self._target.urgent
 
@@ -283,7 +283,7 @@ class _AliasSwitch:
             overdue = [service for service in busy if self._is_overdue(service)]
             message = f"Swarm may roll the update of {_service_names(overdue or busy)} back to it"
             return self._hold(message, waits=not overdue)
-        if self._aliases.urgent or self._is_current_value_expiring():
+        if self._aliases.urgent or self._must_leave_held_version():
             return None
         if failed := list(filter(self._has_failed_release, self._previous_spec_users())):
             message = f"the rollback of the failed release of {_service_names(failed)} needs it"

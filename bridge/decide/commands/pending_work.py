@@ -12,7 +12,7 @@ from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase
-from bridge.model.reasons import HOLDS_ROTATION, State
+from bridge.model.reasons import ROTATION_DELAY_REASONS, State
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -130,7 +130,7 @@ def why_next_credential_waits(name: str, swarm: SwarmView, plan: Plan) -> str:
     pause = pause_of(swarm.pauses, name)
     if pause:
         return f"{pause.text}; {RequestChannel.SHELL.resume(name, swarm.pauses)} lifts the pause"
-    holds = (h for h in plan.holds if h.secret == name and h.reason in HOLDS_ROTATION)
+    holds = (h for h in plan.holds if h.secret == name and h.reason in ROTATION_DELAY_REASONS)
     return next((hold.message for hold in holds if not hold.service), "")
 
 

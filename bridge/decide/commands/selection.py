@@ -60,7 +60,7 @@ class SecretSelection:
             if any(not subjects.isdisjoint(affected_names(action)[0]) for action in chain)
         )
         moving = plan.moving and _has_rollout_in_progress(plan, conditions)
-        is_retiring = plan.rolling and any(_is_retiring(c, now) for c in conditions)
+        is_retiring = plan.rolling and any(_may_retire_credential_soon(c, now) for c in conditions)
         return replace(
             plan,
             chains=tuple(chains),
@@ -106,7 +106,7 @@ def _updates_services(plan: Plan, conditions: Collection[Condition]) -> bool:
     return False
 
 
-def _is_retiring(condition: Condition, now: float) -> bool:
+def _may_retire_credential_soon(condition: Condition, now: float) -> bool:
     """Return whether a former credential of a secret may be revoked or expire soon."""
     former = (lease for lease in condition.leases if lease.version != condition.running_version)
     return any(

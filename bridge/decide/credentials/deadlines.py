@@ -296,10 +296,12 @@ def _obstacle_in_vault(
     failure = lifetime.lookup_failure
     if failure and failure.reason not in (Reason.LOOKING_AGAIN, Reason.UNMAPPED):
         return ReplacementObstacle(f"{failure.reason}: {failure.message}", failure.reason)
-    standby = idle_role_rotation_of(generation, context)
-    if standby and standby.collides:
+    idle_role_rotation = idle_role_rotation_of(generation, context)
+    if idle_role_rotation and idle_role_rotation.collides:
         step = Step("give both roles a long `rotation_period`", by=Owner.VAULT)
-        return ReplacementObstacle(f"Vault rotates {standby.role} at the same time", None, (step,))
+        return ReplacementObstacle(
+            f"Vault rotates {idle_role_rotation.role} at the same time", None, (step,)
+        )
     if generation.final:
         is_certificate = generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
         return ReplacementObstacle(

@@ -114,8 +114,10 @@ def _schedule_by_rules(
     newest, started = usable[0], usable[0].lease.started
     reasons: list[tuple[float, str]] = []
     forced_at, expiry_reason = None, ""
-    standby = idle_role_rotation_of(newest, context)
-    if newest.hard_end is not None and not (newest.final or (standby and standby.futile)):
+    idle_role_rotation = idle_role_rotation_of(newest, context)
+    if newest.hard_end is not None and not (
+        newest.final or (idle_role_rotation and idle_role_rotation.futile)
+    ):
         lead_time = rules.rotate_before * (newest.hard_end - started)
         expiry_reason = f"it expires at {timestamp(newest.hard_end)}"
         reasons.append((newest.hard_end - lead_time, expiry_reason))
@@ -214,7 +216,7 @@ def _former_versions_to_wait_for(
     return awaited
 
 
-def _service_has_other_dead_credential(version: SecretVersion, context: Context) -> bool:
+def _service_has_other_invalid_credential(version: SecretVersion, context: Context) -> bool:
     """Return whether any service that uses this version also has another, invalid credential."""
     swarm = context.swarm
     for service in swarm.services_by_secret.get(version.id, ()):
@@ -242,7 +244,7 @@ def _is_rotation_unfinished(
         # must not delay it. They only keep the former generation from being revoked.
         if is_stalled_by_crashes(newest, former, swarm, context.now):
             # A static pair would quarantine this password, but another secret may be at fault.
-            return not has_third_user and _service_has_other_dead_credential(newest, context)
+            return not has_third_user and _service_has_other_invalid_credential(newest, context)
         # Services without tasks prove nothing, and may stay so for ever: the rotation then finishes
         # when the former generation is retired.
         proving = bool(target.secret.services) and not swarm.is_used_only_at_zero_tasks(newest.id)

@@ -38,8 +38,8 @@ A renewal is due when two thirds are left.
 """
 
 _ALARM_REASONS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
-_AT_ONCE = -inf
-_NEVER = inf
+_ALARM_NOW = -inf
+_NO_ALARM = inf
 _MAX_NAMES_IN_MESSAGE = 5
 _HOUR = 3600.0
 
@@ -66,7 +66,7 @@ def plan_expiry_alarms(
         expires_at = alike[0].lifetime.expires_at
         if expires_at and (alike[0].obstacle or alarm_at <= context.now):
             times += (expires_at - _HOUR, expires_at)  # the text changes
-        wake = tuple(at for at in times if context.now < at < _NEVER)
+        wake = tuple(at for at in times if context.now < at < _NO_ALARM)
         decisions.append(Decision(wake=wake).for_secret(name))
     return merge_decisions(decisions)
 
@@ -75,18 +75,18 @@ def _alarm_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float)
     lifetime, obstacle = deadline.lifetime, deadline.obstacle
     source = deadline.generation.mirror.identity.source
     if deadline.is_being_replaced:
-        return _NEVER
+        return _NO_ALARM
     if obstacle == OBSTACLE_ENTRY_REMOVED or (obstacle and lifetime.is_invalid):
-        return _AT_ONCE
+        return _ALARM_NOW
     if lifetime.expires_at is None:
         # It may end at any moment, unless it is being renewed.
         is_pending = (
             lifetime.lookup_failure is None
             or lifetime.lookup_failure.reason == Reason.LOOKING_AGAIN
         )
-        return _AT_ONCE if obstacle and not is_pending else _NEVER
+        return _ALARM_NOW if obstacle and not is_pending else _NO_ALARM
     if obstacle is None and source.is_renewed_by_vault:
-        return _NEVER  # a single static role gets its next password only when Vault rotates it
+        return _NO_ALARM  # a single static role gets its next password only when Vault rotates it
     return lifetime.expires_at - _alarm_lead_time(deadline, rules, timeout)
 
 
@@ -205,7 +205,7 @@ def with_expiry_in_outage_message(
     if outage is None or outage.reason not in VAULT_UNAVAILABLE or not in_use:
         return errors
     first = min(
-        in_use, key=lambda deadline: (deadline.lifetime.expires_at or _AT_ONCE, deadline.secret)
+        in_use, key=lambda deadline: (deadline.lifetime.expires_at or _ALARM_NOW, deadline.secret)
     )
     expiry = _expiry_text(first, context)
     message = f"{outage.message}; the leader reports that the credential of {first.secret} {expiry}"

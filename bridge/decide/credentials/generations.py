@@ -234,10 +234,10 @@ def _one_ended_mark_per_credential(decision: Decision, swarm: SwarmView) -> Deci
     for chain in decision.chains:
         action = chain[-1]
         if isinstance(action, Annotate) and EXPIRED_OR_REVOKED in action.put:
-            ties = swarm.version_by_id[action.secret_id].credential_keys
-            if not noted.isdisjoint(ties):
+            credential_keys = swarm.version_by_id[action.secret_id].credential_keys
+            if not noted.isdisjoint(credential_keys):
                 continue
-            noted.update(ties)
+            noted.update(credential_keys)
         chains.append(chain)
     return replace(decision, chains=tuple(chains))
 

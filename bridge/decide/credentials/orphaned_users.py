@@ -76,7 +76,7 @@ def awaits_role_correction(version: SecretVersion, context: Context) -> bool:
     return bool(miss and miss.correction) and version.id not in context.swarm.used_ids
 
 
-def record_user_place(generation: Generation, context: Context) -> Decision:
+def plan_user_location_label(generation: Generation, context: Context) -> Decision:
     """Return the action that records where a generation's database user was created.
 
     The decision is empty unless that label is missing, as after an upgrade, and the role names the

@@ -14,7 +14,7 @@ from bridge.decide.credentials.due import RotationSchedule
 from bridge.decide.credentials.orphaned_users import (
     orphaned_user_hold,
     orphaned_user_step,
-    record_user_place,
+    plan_user_location_label,
     revocation_miss_of,
 )
 from bridge.decide.credentials.revoke import (
@@ -105,21 +105,21 @@ def plan_renewals_and_revocations(
         is_suspended = is_frozen or bool(miss and miss.correction)
         may_retire = version.id in due_ids and not is_suspended
         if left := orphaned_user_step(generation, context):
-            need = left
+            next_step = left
         elif generation.stage == GenerationStage.ALIVE and not may_retire:
-            need = _step_for_valid_generation(generation, generations[0], target, due, context)
+            next_step = _step_for_valid_generation(generation, generations[0], target, due, context)
         else:
-            need = _step_by_stage(
+            next_step = _step_by_stage(
                 generation, target, context, may_retire=may_retire, frozen=is_suspended
             )
-        decisions.append(need.decision)
+        decisions.append(next_step.decision)
         hold = unattempted_revocation_hold(generation, target, due_ids, context, frozen=is_frozen)
         if miss and _is_due_for_revocation(generation, due_ids):
             hold = orphaned_user_hold(version, miss)
         if hold:
             decisions.append(Decision(holds=(hold,)))
-            need = NextStep("its revocation is held up")
-        conditions.append(_lease_condition(generation, need))
+            next_step = NextStep("its revocation is held up")
+        conditions.append(_lease_condition(generation, next_step))
     return merge_decisions(decisions), tuple(reversed(conditions))
 
 
@@ -137,12 +137,14 @@ def _step_for_valid_generation(
     """Return the next step of a valid generation that is not retired in this cycle."""
     is_newest = generation is newest
     issue_reason = target.create.why if is_newest and target and target.create else ""
-    need = _renewals_and_next_step(
+    next_step = _renewals_and_next_step(
         generation, due, newest=is_newest, issue_reason=issue_reason, context=context
     )
     if not is_newest and context.swarm.is_only_on_down_nodes(generation.mirror.id):
-        need = replace(need, why="only tasks on nodes that are down have it")
-    return replace(need, decision=need.decision + record_user_place(generation, context))
+        next_step = replace(next_step, why="only tasks on nodes that are down have it")
+    return replace(
+        next_step, decision=next_step.decision + plan_user_location_label(generation, context)
+    )
 
 
 def _step_by_stage(
@@ -215,7 +217,7 @@ def _step_for_dead_credential(
     return NextStep("services leave it", why=why_vanished(generation), decision=decision)
 
 
-def _lease_condition(generation: Generation, need: NextStep) -> LeaseCondition:
+def _lease_condition(generation: Generation, next_step: NextStep) -> LeaseCondition:
     lease, custody, leased = generation.lease, generation.custody, generation.mirror.leased
     lease_expiry = 0.0
     if lease:
@@ -227,10 +229,10 @@ def _lease_condition(generation: Generation, need: NextStep) -> LeaseCondition:
         lease_ends=lease_expiry or None,
         custody_ends=custody.ends if custody else None,
         hard_end=generation.expiry_to_report(generation.hard_end),
-        next=need.following,
-        next_at=need.at,
-        because=need.why,
-        by_expiry=need.by_expiry,
+        next=next_step.following,
+        next_at=next_step.at,
+        because=next_step.why,
+        by_expiry=next_step.by_expiry,
         retiring=bool(leased and leased.retiring),
         role=leased.role if leased else "",
         user=leased.user if leased else "",

@@ -648,12 +648,13 @@ def _with_new_generation(
         message = f"a new credential waits for the rollback from {current.mirror.docker_name}"
         hold = Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
         return replace(target, hold=hold, failing=current.mirror)
-    standby = idle_role_rotation_of(current, context)
-    if standby and standby.imminent:
+    idle_role_rotation = idle_role_rotation_of(current, context)
+    if idle_role_rotation and idle_role_rotation.imminent:
         # Vault would replace the new password before services could leave it again.
         message = (
-            f"a new credential waits until Vault has rotated {standby.role} by its schedule, at"
-            f" {timestamp(standby.at)}"
+            "a new credential waits until Vault has rotated "
+            f"{idle_role_rotation.role} by its schedule, at"
+            f" {timestamp(idle_role_rotation.at)}"
         )
         hold = Hold(secret=name, reason=Reason.WAITING_FOR_TURN, message=message, waits=True)
         return replace(target, hold=hold)

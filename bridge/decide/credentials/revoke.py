@@ -115,12 +115,12 @@ def _retirable_ids(
     swarm: SwarmView,
 ) -> frozenset[str]:
     obsolete = frozenset(v.id for v in candidates if _is_obsolete(v, alive, target, swarm))
-    spare = [v for v in candidates if v in alive and v.id not in obsolete]
-    return obsolete | _excess_unused_ids(spare, alive, target)
+    unused_valid = [v for v in candidates if v in alive and v.id not in obsolete]
+    return obsolete | _excess_unused_ids(unused_valid, alive, target)
 
 
 def _excess_unused_ids(
-    spare: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
+    unused_valid: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
 ) -> frozenset[str]:
     """Return the ids of the unused valid generations that exceed ``MAX_UNUSED_CREDENTIALS``.
 
@@ -131,7 +131,7 @@ def _excess_unused_ids(
         return frozenset()
     last_good = next((v for v in target.all_versions if v.is_rollout_complete and v in alive), None)
     ranked = sorted(
-        spare,
+        unused_valid,
         key=lambda v: (
             v != target.newest_usable,
             v != last_good,
@@ -176,7 +176,7 @@ def _is_obsolete(
     # A newer generation is good and no operator rolled it back. Or all its services are scaled
     # to 0: they need no rollback target, and may stay at 0 for ever.
     if any(
-        _is_good_or_cannot_be_tried(other, target, swarm) and not is_rolled_back_by_operator(other)
+        _is_good_or_scaled_to_zero(other, target, swarm) and not is_rolled_back_by_operator(other)
         for other in newer
     ):
         return True
@@ -186,7 +186,7 @@ def _is_obsolete(
     # Once no service has a failed generation, its successor is tried instead (I11).
     if has_generation_failed(version):
         return True
-    return bool(newer) and not _is_rollback_target(version, newer)
+    return bool(newer) and not _may_become_rollback_target(version, newer)
 
 
 def _is_obsolete_of_former_source(
@@ -199,7 +199,7 @@ def _is_obsolete_of_former_source(
     return _has_valid_replacement(target, swarm)
 
 
-def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
+def _may_become_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
     """Return whether services may be rolled back to a generation if a newer one fails.
 
     A good generation always qualifies. Of the others, one that was never used does not. Nor does a
@@ -215,7 +215,7 @@ def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) 
     return (version.has_any_rollout or version.quarantined) and not is_suspect(version)
 
 
-def _is_good_or_cannot_be_tried(
+def _is_good_or_scaled_to_zero(
     version: SecretVersion, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     """Return whether a generation is good, or all its services are scaled to 0.
@@ -244,7 +244,7 @@ def _has_valid_replacement(target: SecretTarget, swarm: SwarmView) -> bool:
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest.id in target.ended or newest.id in target.unproven:
         return False
-    return _is_good_or_cannot_be_tried(newest, target, swarm)
+    return _is_good_or_scaled_to_zero(newest, target, swarm)
 
 
 def ignorable_lost_task_ids(

@@ -180,7 +180,7 @@ def _generation_by_lookups(version: SecretVersion, context: Context) -> Generati
     lease = generation.lease
     if lease and (lease.ends <= context.now or lease.failed):
         return replace(generation, stage=GenerationStage.VANISHED)
-    return _with_max_expiry(generation, context)
+    return _with_expiry_and_renewal_state(generation, context)
 
 
 def _observed_generation(version: SecretVersion, view: GenerationView | None) -> Generation:
@@ -212,7 +212,7 @@ def _is_foreign(generation: Generation) -> bool:
     return foreign_custody or (unknown is not None and unknown.foreign)
 
 
-def _with_max_expiry(generation: Generation, context: Context) -> Generation:
+def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> Generation:
     """Return a valid generation with its maximum expiry and any problem with its renewals.
 
     The stage becomes ``PROVISIONAL`` if the custody token was never renewed.
@@ -266,7 +266,7 @@ def _generation_without_lease(
 
     Unlike a missing lease, an invalid password or certificate needs no second lookup.
     """
-    state = _state_of(version, context)
+    state = _password_or_certificate_state(version, context)
     generation = Generation(
         mirror=version,
         stage=GenerationStage.ALIVE,
@@ -287,7 +287,7 @@ def _generation_without_lease(
     return replace(generation, stage=GenerationStage.VANISHED) if state.over else generation
 
 
-def _state_of(version: SecretVersion, context: Context) -> CredentialState:
+def _password_or_certificate_state(version: SecretVersion, context: Context) -> CredentialState:
     """Return the state of a static password or a certificate, as its source judges it.
 
     A certificate is also judged by its lookup and by the clock, so its expiry is known even while

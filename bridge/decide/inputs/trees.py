@@ -180,7 +180,7 @@ class _NameResolver:
         """
         for tree in self.configured.trees:
             unlisted = self._unlisted_folders(tree, vault)
-            for version in self._versions_kept_without_service(tree, is_whole=not unlisted):
+            for version in self._versions_kept_without_service(tree, is_fully_listed=not unlisted):
                 name, source = version.secret, version.identity.source
                 path = tree.place.path_of(source)
                 if path is None or self._is_forgotten_or_gone(name, vault):
@@ -190,7 +190,7 @@ class _NameResolver:
                     yield name
 
     def _versions_kept_without_service(
-        self, tree: Tree, *, is_whole: bool
+        self, tree: Tree, *, is_fully_listed: bool
     ) -> Iterator[SecretVersion]:
         """Yield the versions that keep a tree's secret mirrored even without a service.
 
@@ -198,7 +198,11 @@ class _NameResolver:
         incomplete, all versions count, in place of the listing.
         """
         swarm = self.swarm
-        ids = swarm.version_by_id.keys() if tree.mirror_all and not is_whole else swarm.aliased_ids
+        ids = (
+            swarm.version_by_id.keys()
+            if tree.mirror_all and not is_fully_listed
+            else swarm.aliased_ids
+        )
         for version in filter(None, map(swarm.version_by_id.get, ids)):
             is_ours = version.instance == self.configured.instance
             if is_ours and version.secret.lower() not in self.entries:

@@ -44,7 +44,7 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
     for *_, action in plan.chains:
         if not isinstance(action, RollService):
             continue
-        versions = list(_current_versions(action, context))
+        versions = list(_current_kv_versions(action, context))
         if not versions:
             continue
         complete_at = max(_related_writes_done_at(version, context) for version in versions)
@@ -56,7 +56,7 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
     return RelatedPaths(frozenset(paths), delay)
 
 
-def _current_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
+def _current_kv_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
     """Yield the versions in a service update that are the current version of their KV path.
 
     Older versions are left out, so that a rollback waits for no other path.

@@ -166,12 +166,12 @@ def _holds_behind_stuck_wave(
 def _estimated_duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> float:
     """Estimate the seconds until all rollouts have baked, if none fails or is held."""
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
-    places = rollout.max_services_in_flight(len(rolls))
+    max_in_flight = rollout.max_services_in_flight(len(rolls))
     waves = grouped((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
     duration = 0.0
     for services in waves.values():
         # Each service takes the first slot of ``max_in_flight`` that becomes free.
-        free_at = [0.0] * min(places, len(services))
+        free_at = [0.0] * min(max_in_flight, len(services))
         baked_at = 0.0
         for service in services:
             settled_at = free_at[0] + _update_duration(service)

@@ -84,7 +84,7 @@ def only_reviewed_changes(
         return plan
     holds = tuple(hold for chain in dropped for hold in _not_in_plan_holds(chain))
     held = {(hold.secret, hold.service) for hold in holds}
-    conditions = tuple(_with_holds(condition, held) for condition in plan.conditions)
+    conditions = tuple(_with_not_in_plan_holds(condition, held) for condition in plan.conditions)
     # The hold of a dropped switch would claim that the switch comes by itself.
     others = (hold for hold in plan.holds if not _is_dropped_switch(hold, held))
     return replace(
@@ -167,7 +167,7 @@ def _not_in_plan_holds(chain: Chain) -> Iterator[Hold]:
                 )
 
 
-def _with_holds(condition: Condition, held: Collection[tuple[str, str]]) -> Condition:
+def _with_not_in_plan_holds(condition: Condition, held: Collection[tuple[str, str]]) -> Condition:
     services = tuple(
         replace(service, state=State.HELD, reason=Reason.NOT_IN_PLAN, message=_NOT_IN_PLAN_MESSAGE)
         if (condition.name, service.name) in held

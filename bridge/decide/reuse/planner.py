@@ -67,7 +67,7 @@ class IncrementalPlanner:
         self._is_reusable = False
         self._plan = Plan(chains=(), holds=(), conditions=())
         self._results: dict[str, SecretResult] = {}
-        self._times: dict[str, ServiceDeadlines] = {}
+        self._service_deadlines: dict[str, ServiceDeadlines] = {}
         self._rollouts: dict[str, RolloutStatus] = {}
         self._queue: dict[str, _QueuePosition] = {}
         self._positions: dict[str, int] = {}
@@ -155,7 +155,7 @@ class IncrementalPlanner:
         for name, result in self._results.items():
             if result.valid_until <= now or (result.postponed and not postpones):
                 yield secret_key(name)
-        for name, times in self._times.items():
+        for name, times in self._service_deadlines.items():
             if times.valid_until <= now:
                 yield service_key(name)
         yield from map(secret_key, (*swarm.wishes, *swarm.fields, *swarm.refusals))
@@ -206,7 +206,7 @@ class IncrementalPlanner:
 
     def _decide_all(self, resolved: Resolved, inputs: Context) -> None:
         self._results.clear()
-        self._times.clear()
+        self._service_deadlines.clear()
         self._rollouts.clear()
         self._queue.clear()
         self._keys_to_remember = None
@@ -242,7 +242,7 @@ class IncrementalPlanner:
         for name in group.secrets:
             self._results.pop(name, None)
         for name in group.services:
-            self._times.pop(name, None)
+            self._service_deadlines.pop(name, None)
             self._rollouts.pop(name, None)
             self._queue.pop(name, None)
         reused = list(self._results.values())
@@ -270,7 +270,7 @@ class IncrementalPlanner:
 
     def _cache_results(self, decided: PlanWithSteps, results: dict[str, SecretResult]) -> None:
         self._results.update(results)
-        self._times.update(service_deadlines(decided))
+        self._service_deadlines.update(service_deadlines(decided))
         self._rollouts.update(decided.plan.rollouts)
         for users in decided.services.users.values():
             for rollout in users:
@@ -291,7 +291,7 @@ class IncrementalPlanner:
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
         reports = _reports_of((*configured, *results.values()))
-        plan = _with_cached_results(plan, reused, self._times.values())
+        plan = _with_cached_results(plan, reused, self._service_deadlines.values())
         return replace(
             plan,
             chains=(*filterfalse(only_mirrors, plan.chains), *reports.chains),

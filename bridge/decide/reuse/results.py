@@ -128,7 +128,7 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
         valid_until = NOT_REUSABLE
         if _is_rollout_reusable(rollout, context):
-            deadlines = (*rollout.wake, *_young_task_deadlines(rollout))
+            deadlines = (*rollout.wake, *_recent_task_deadlines(rollout))
             valid_until = min((at for at in deadlines if at >= context.now), default=inf)
         if valid_until < inf:
             times[rollout.service.name] = ServiceDeadlines(wake_at, valid_until)
@@ -229,7 +229,7 @@ def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
             yield target.secret.name, age.overdue_at
 
 
-def _young_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
+def _recent_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
     """Yield the times at which the service's tasks stop counting as recently started or failed.
 
     The rules set no wakeup for these times, but their result may change then.

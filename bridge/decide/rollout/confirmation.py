@@ -23,7 +23,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unknown_kind import (
     exits_excused_by_guess,
     steps_to_declare_kind,
-    withholds_success,
+    unconfirmed_blocks_wait,
 )
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import must_delay_success
@@ -212,7 +212,7 @@ def _holds_for_removed_services(
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
     for version in (in_use or target.mirrors)[:1]:
-        if version.unconfirmed is None or not withholds_success(version, swarm):
+        if version.unconfirmed is None or not unconfirmed_blocks_wait(version, swarm):
             continue
         message = (
             f"its tasks exited with 0, and it was removed or lost the secret before one confirmed"

@@ -70,7 +70,7 @@ def _is_repair_or_last_resort(binding: Binding) -> bool:
     return binding.is_repair or binding.has_lost_file
 
 
-def _is_no_automatic_retry(binding: Binding) -> bool:
+def _is_first_or_requested_try(binding: Binding) -> bool:
     """Return False if the bridge itself issued the wanted credential after a failed one.
 
     That credential may well fail too, and would make another secret's rollout fail with it.
@@ -135,7 +135,7 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Urgency.LEAKED: _is_no_automatic_retry,
+        Urgency.LEAKED: _is_first_or_requested_try,
     },
     Gate.ALIAS_SWITCH: {
         **_ROLLBACK,

@@ -88,7 +88,7 @@ class ServiceRollout:
         self.findings = {name: [] for name in self.bindings}
         for name, given in self.conditions.items():
             self.report(name, given.state, given.reason, given.message, given.steps)
-        self.conditions = _LeadingFindings(self.bindings, self.findings)
+        self.conditions = _TopRankedFindings(self.bindings, self.findings)
 
     @property
     def versions(self) -> list[SecretVersion]:
@@ -337,7 +337,7 @@ def _usual_rank(state: State, reason: Reason) -> Rank:
 
 
 @dataclass(slots=True, eq=False)
-class _LeadingFindings(Mapping[str, ServiceCondition]):
+class _TopRankedFindings(Mapping[str, ServiceCondition]):
     bindings: Mapping[str, Binding]
     findings: Mapping[str, list[StatusFinding]]
 

@@ -8,7 +8,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 
 
-def may_end_outage(version: SecretVersion, service: Service, context: Context) -> bool:
+def should_retry_as_repair(version: SecretVersion, service: Service, context: Context) -> bool:
     """Return whether to retry a failed version on a service, since no task stays up without it."""
     if version.id in service.secret_ids or not _may_be_retried_as_repair(version, service):
         return False

@@ -257,12 +257,12 @@ def clean_exit_message(service: Service | None) -> str:
     )
 
 
-def is_missing_task_on_its_way(service: Service, tasks: Iterable[Task]) -> bool:
+def is_missing_task_starting(service: Service, tasks: Iterable[Task]) -> bool:
     """Return whether Swarm is starting a task that the service lacks, as after a rollback.
 
     The task does not count if its predecessor exited by itself, because it may do so too.
     """
-    return TaskHistory.of(service, tasks).is_missing_task_on_its_way()
+    return TaskHistory.of(service, tasks).is_missing_task_starting()
 
 
 def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: float) -> bool:
@@ -309,7 +309,7 @@ def advance_task_observations(
         lost=lost,
         started={task.slot_key: task.id for task in progress.starts.tasks if task.prepared},
         failed=progress.failed,
-        up_since=_task_start_times(progress, None, now),
+        up_since=_up_since_by_task(progress, None, now),
     )
     if before is None or (before.wanted, before.frame) != (progress.wanted, service.frame):
         return fresh
@@ -335,8 +335,8 @@ def advance_task_observations(
         idle=idle,
         died=before.died,
         stuck=stuck,
-        vanished=_count_vanished(progress, before),
-        up_since=_task_start_times(progress, before, now),
+        vanished=_vanished_tasks_by_slot(progress, before),
+        up_since=_up_since_by_task(progress, before, now),
         crashed_at=before.crashed_at,
     )
     return _with_failures(watch, before, service, progress, settings)
@@ -350,7 +350,7 @@ def _is_bake_uninterrupted(service: Service, progress: RolloutProgress, before: 
     return same_tasks and _is_all_up(service, progress) and service.update not in PAUSED
 
 
-def _task_start_times(
+def _up_since_by_task(
     progress: RolloutProgress, before: TaskWatch | None, now: float
 ) -> dict[str, float]:
     """Return since when each running task counts as up, by task id.
@@ -417,7 +417,9 @@ def _is_all_up(service: Service, progress: RolloutProgress) -> bool:
     return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
 
-def _count_vanished(progress: RolloutProgress, before: TaskWatch) -> dict[tuple[int, str], int]:
+def _vanished_tasks_by_slot(
+    progress: RolloutProgress, before: TaskWatch
+) -> dict[tuple[int, str], int]:
     """Return for each slot how many started tasks Swarm has replaced without listing their end.
 
     A task that vanishes without a successor was scaled away, and is not counted. A task that the
@@ -501,7 +503,7 @@ def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) 
 Starts = TaskStarts
 Progress = RolloutProgress
 on_trial = candidate_version_ids
-is_coming_back = is_missing_task_on_its_way
+is_coming_back = is_missing_task_starting
 watched = advance_task_observations
 end_looked_for_at = next_task_stop_check_at
 settled_at = leaves_in_flight_at

@@ -70,9 +70,9 @@ def _advance_trial(
     resting = worker_exits_of(service, context).resting
     # A timer is healthy during the delay after a run, but has shown nothing before its first.
     healthy = (task for task in tasks if task.running or (task.id in resting and not task.live))
-    runs = any(version.id in task.secret_ids for task in healthy)
+    is_running = any(version.id in task.secret_ids for task in healthy)
     gap = min(max(0.0, now - trial.looked), MAX_OBSERVATION_GAP)
-    if runs:
+    if is_running:
         trial = replace(trial, current=trial.current + gap)
     elif any(task.state == "starting" and version.id in task.secret_ids for task in tasks):
         trial = replace(trial, starting=trial.starting + gap)

@@ -53,7 +53,7 @@ def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
     return any(runs_by_slot) and seems_a_worker(service, swarm)
 
 
-def withholds_success(version: SecretVersion, swarm: SwarmView) -> bool:
+def unconfirmed_blocks_wait(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a version's label ``unconfirmed`` must keep `wait` from succeeding.
 
     The label is ignored only if the version is proved, there is no older version, and none of the

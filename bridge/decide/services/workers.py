@@ -391,12 +391,12 @@ def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[Cl
     for runs in history.runs_by_slot():
         for run in runs:
             exited_at_once = run.seconds < IMMEDIATE_EXIT_SECONDS and not is_timer_like(service)
-            if not (exited_at_once or _had_doubtful_version(run.task, swarm)):
+            if not (exited_at_once or _had_quarantined_or_rolling_version(run.task, swarm)):
                 sound.append(run)
     return sound
 
 
-def _had_doubtful_version(task: Task, swarm: SwarmView) -> bool:
+def _had_quarantined_or_rolling_version(task: Task, swarm: SwarmView) -> bool:
     versions = filter(None, map(swarm.version_by_id.get, task.secret_ids))
     return any(v.quarantined or v.is_rolling_to(task.service_id) for v in versions)
 

@@ -126,7 +126,7 @@ def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) ->
 def _is_useless(step: Step, condition: Condition, cause: Reason) -> bool:
     match step.action:
         case Command(to=None, for_all=False) as command:
-            return command.form in condition.futile_commands
+            return command.name_with_flag in condition.futile_commands
         case Setting() as setting:
             return setting in condition.configured
         case Write():

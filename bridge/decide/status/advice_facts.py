@@ -58,43 +58,41 @@ class AdviceFacts:
 NO_ADVICE = AdviceFacts()
 
 
-def advice_facts(subject: StatusRow, swarm: SwarmView) -> AdviceFacts:
+def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
     """Return the facts that select the advice for a secret.
 
     These are its pause, the holds on its failing services, the commands that would not help, and
     the settings that it has already.
     """
-    target = subject.target
+    target = row.target
     if target is None:
         return NO_ADVICE
-    is_gated = any(hold.reason.family == ReasonFamily.GATE for hold in subject.lasting_holds())
+    is_gated = any(hold.reason.family == ReasonFamily.GATE for hold in row.lasting_holds())
     approvals = set(_futile_approvals(target, swarm)) if is_gated else set()
     if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
         approvals.discard("approve")
         if target.current and rollback_excluding_write(target.current, target.mirrors):
             approvals.add("approve")
     return AdviceFacts(
-        pause=next((name for name in ("", subject.name) if name in swarm.pauses), None),
-        held_by=tuple(
-            dict.fromkeys(hold.reason for _, hold in subject.holds_on_failing_services())
-        ),
+        pause=next((name for name in ("", row.name) if name in swarm.pauses), None),
+        held_by=tuple(dict.fromkeys(hold.reason for _, hold in row.holds_on_failing_services())),
         futile_commands=_interned_set(*_futile_commands(target, swarm), *sorted(approvals)),
         existing_settings=_interned_set(*settings_already_made(target.secret)),
     )
 
 
 def rule_specific_steps(
-    subject: StatusRow, services: Iterable[ServiceCondition], context: Context
+    row: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
     """Return the advice that comes with a secret's holds, notices and services.
 
     Such advice replaces the standard steps for the same reason.
     """
     cases = []
-    if subject.alarm and subject.alarm.cause == Reason.UNMAPPED:
-        cases.append(OwnSteps(Reason.UNMAPPED, "", subject.alarm.steps))
-    lifting = dict(_steps_to_lift_holds(subject)) if subject.holds else {}
-    for hold in (*subject.holds, *subject.notices):
+    if row.alarm and row.alarm.cause == Reason.UNMAPPED:
+        cases.append(OwnSteps(Reason.UNMAPPED, "", row.alarm.steps))
+    lifting = dict(_steps_to_lift_holds(row)) if row.holds else {}
+    for hold in (*row.holds, *row.notices):
         steps = lifting.get((hold.reason, hold.service)) or hold.steps
         if steps:
             cases.append(OwnSteps(hold.reason, hold.service, steps))
@@ -102,19 +100,19 @@ def rule_specific_steps(
         steps = reported.steps
         service = context.swarm.service_by_name.get(reported.name)
         if service and reported.reason.family == ReasonFamily.BLOCKED:
-            versions = context.swarm.versions_of(context.instance, subject.name)
+            versions = context.swarm.versions_of(context.instance, row.name)
             steps = steps_for_blocked_rollout(service, versions, reported.message)
         if steps:
             cases.append(OwnSteps(reported.reason, reported.name, steps))
     return tuple(dict.fromkeys(cases))
 
 
-def _steps_to_lift_holds(subject: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
+def _steps_to_lift_holds(row: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
     """Yield ``((reason, service), steps)`` for each hold on the update of an unhealthy service."""
-    for user, hold in subject.holds_on_failing_services():
-        if top_ranked(user.findings).reason != Reason.SERVICE_UNHEALTHY:
+    for service, hold in row.holds_on_failing_services():
+        if top_ranked(service.findings).reason != Reason.SERVICE_UNHEALTHY:
             continue  # after a verdict the service is rolled back, so its update can wait
-        when = None if user.is_broken_until_updated else "the service needs the held version"
+        when = None if service.is_broken_until_updated else "the service needs the held version"
         steps = tuple(replace(step, when=when) for step in steps_to_lift_hold(hold))
         yield (hold.reason, hold.service), steps
 
@@ -205,7 +203,7 @@ def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
     }
     for command, terms in forms.items():
         if approval_for(terms, target.mirrors, swarm) is None:
-            yield command.form
+            yield command.name_with_flag
 
 
 def settings_already_made(secret: DesiredSecret) -> Iterator[Setting]:

@@ -16,52 +16,59 @@ from bridge.decide.status.status_row import StatusRow
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import StatusFinding, top_ranked
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import NEEDS_NOBODY, Alert, EffectOfExpiry, Reason, ReasonFamily, State
+from bridge.model.reasons import (
+    NO_ALERT_REASONS,
+    Alert,
+    EffectOfExpiry,
+    Reason,
+    ReasonFamily,
+    State,
+)
 from bridge.model.vault.view import NOT_QUERIED
 
 
-def root_cause_of(subject: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
+def root_cause_of(row: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
     """Return the root cause of a secret's status; None if the shown reason is itself the root."""
     shown = findings.shown
     if shown.reason == Reason.UP_TO_DATE:
         return None
-    for cause in _candidate_causes(subject, findings, context):
+    for cause in _candidate_causes(row, findings, context):
         if cause not in (None, shown.reason):
             return cause
     return None
 
 
 def _candidate_causes(
-    subject: StatusRow, findings: SecretFindings, context: Context
+    row: StatusRow, findings: SecretFindings, context: Context
 ) -> Iterator[Reason | None]:
     """Yield the possible causes, the most urgent first; a check that finds none may yield None."""
     shown = findings.shown
-    if subject.target and shown.state in (State.HELD, State.DEGRADED):
-        yield _why_no_working_value(subject, findings, context)
-    yield _failed_revocation(subject, shown)
-    if _unmanaged_alias(subject, shown):
+    if row.target and shown.state in (State.HELD, State.DEGRADED):
+        yield _why_no_working_value(row, findings, context)
+    yield _why_revocation_fails(row, shown)
+    if _unmanaged_alias_notice(row, shown):
         yield Reason.ALIAS_UNMANAGED
-    if _stale_deploys_being_repaired(subject, shown):
+    if _stale_deploys_being_repaired(row, shown):
         yield Reason.STALE_DEPLOY
-    yield _why_credential_expires(subject, findings)
+    yield _why_credential_expires(row, findings)
     if shown.state == State.DEGRADED:
-        yield why_correction_is_unusable(subject.name, subject.lasting_holds())
+        yield why_correction_is_unusable(row.name, row.lasting_holds())
 
 
-def with_causes_in_message(message: str, subject: StatusRow, shown: StatusFinding) -> str:
+def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -> str:
     """Add the causes to a status message: stale deploys, dead credentials, an unmanaged alias."""
-    parts = [notice.message for notice in _stale_deploys_being_repaired(subject, shown)]
+    parts = [notice.message for notice in _stale_deploys_being_repaired(row, shown)]
     if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
-        parts += _dead_credential_messages(subject)
+        parts += _dead_credential_messages(row)
     parts.append(message)
-    if alias := _unmanaged_alias(subject, shown):
+    if alias := _unmanaged_alias_notice(row, shown):
         parts.append(alias.message)
     return "; ".join(filter(None, parts))
 
 
-def _dead_credential_messages(subject: StatusRow) -> Iterator[str]:
+def _dead_credential_messages(row: StatusRow) -> Iterator[str]:
     """Yield a message for each invalid credential that a service has, or is recovering from."""
-    dead = {v.id: v for user in subject.services if (v := user.dead_credential)}
+    dead = {v.id: v for service in row.services if (v := service.dead_credential)}
     for version in dead.values():
         fate = "was revoked, or has expired"
         if version.leased and version.leased.dead:
@@ -71,41 +78,41 @@ def _dead_credential_messages(subject: StatusRow) -> Iterator[str]:
         yield f"the credential of {version.docker_name} {fate}"
 
 
-def _unmanaged_alias(subject: StatusRow, shown: StatusFinding) -> Hold | None:
+def _unmanaged_alias_notice(row: StatusRow, shown: StatusFinding) -> Hold | None:
     """Return the secret's ``AliasUnmanaged`` notice, if a deploy may have caused the finding.
 
     Deploys that name an unmanaged alias give services a value that the bridge does not have.
     """
     if shown.reason.family != ReasonFamily.DEPLOY:
         return None
-    return next(reversed(subject.notices_for(Reason.ALIAS_UNMANAGED)), None)
+    return next(reversed(row.notices_for(Reason.ALIAS_UNMANAGED)), None)
 
 
-def _stale_deploys_being_repaired(subject: StatusRow, shown: StatusFinding) -> list[Hold]:
+def _stale_deploys_being_repaired(row: StatusRow, shown: StatusFinding) -> list[Hold]:
     """Return the secret's ``StaleDeploy`` notices, if its rollout is repairing a stale deploy."""
     if shown.state != State.ROLLING:
         return []
-    if any(hold.reason == Reason.RELEASE_ROLLED_BACK for hold in subject.holds):
+    if any(hold.reason == Reason.RELEASE_ROLLED_BACK for hold in row.holds):
         return []  # Swarm has undone the deploy, and that has its own steps
-    notices = subject.notices_for(Reason.STALE_DEPLOY)
+    notices = row.notices_for(Reason.STALE_DEPLOY)
     return notices if any(notice.waits for notice in notices) else []
 
 
 def _why_no_working_value(
-    subject: StatusRow, findings: SecretFindings, context: Context
+    row: StatusRow, findings: SecretFindings, context: Context
 ) -> Reason | None:
     shown = findings.shown
-    obstacle = _obstacle_to_new_value(subject, context)
+    obstacle = _obstacle_to_new_value(row, context)
     inner = (obstacle.cause or obstacle.reason) if obstacle else None
     # Services need a new credential, so the cause is whatever blocks that credential.
-    if has_lost_credential(subject.deadlines) or shown.reason == Reason.LEASE_ENDING:
+    if has_lost_credential(row.deadlines) or shown.reason == Reason.LEASE_ENDING:
         if inner not in (None, Reason.WINDOW_CLOSED):
             return inner
-        alarm = _first_expiry_alarm(subject)
+        alarm = _first_expiry_alarm(row)
         if alarm and alarm.cause:
             return alarm.cause
     if shown.reason == Reason.SERVICE_UNHEALTHY:
-        return _why_tasks_fail(subject)
+        return _why_tasks_fail(row)
     # Advice to supply a new value is useless while a hold blocks new values, so report that hold.
     # A withdrawal is not the cause: the version had failed before it was withdrawn.
     if inner is None or inner.alert == Alert.NO or inner.family == ReasonFamily.WITHDRAWN:
@@ -113,60 +120,60 @@ def _why_no_working_value(
     return inner if _calls_for_new_value(shown.reason) else None
 
 
-def _why_tasks_fail(subject: StatusRow) -> Reason | None:
-    for user, hold in subject.holds_on_failing_services():
-        if user.is_broken_until_updated or hold.reason == Reason.RELEASE_FAILED:
+def _why_tasks_fail(row: StatusRow) -> Reason | None:
+    for service, hold in row.holds_on_failing_services():
+        if service.is_broken_until_updated or hold.reason == Reason.RELEASE_FAILED:
             return hold.reason
-    return Reason.LEASE_VANISHED if subject.is_locked_out() else None
+    return Reason.LEASE_VANISHED if row.has_service_with_lost_credential() else None
 
 
 def _calls_for_new_value(reason: Reason) -> bool:
     return reason.family == ReasonFamily.FAILED or reason == Reason.CHANGED_MEANWHILE
 
 
-def _first_expiry_alarm(subject: StatusRow) -> Hold | None:
-    return next((h for h in subject.lasting_holds() if h.reason == Reason.LEASE_ENDING), None)
+def _first_expiry_alarm(row: StatusRow) -> Hold | None:
+    return next((h for h in row.lasting_holds() if h.reason == Reason.LEASE_ENDING), None)
 
 
-def _failed_revocation(subject: StatusRow, shown: StatusFinding) -> Reason | None:
+def _why_revocation_fails(row: StatusRow, shown: StatusFinding) -> Reason | None:
     """Return the cause to report for a failed revocation; None if there is none to report.
 
     The cause is reported if the status shows that failure, or a reason that needs no operator. An
     intended hold, such as a pause, therefore cannot hide the failure.
     """
-    if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NEEDS_NOBODY:
+    if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NO_ALERT_REASONS:
         return None
-    for hold in subject.lasting_holds():
+    for hold in row.lasting_holds():
         if hold.reason == Reason.REVOCATION_FAILED:
             return hold.cause if hold.cause == Reason.PERMISSION_DENIED else hold.reason
     return None
 
 
-def _why_credential_expires(subject: StatusRow, findings: SecretFindings) -> Reason | None:
+def _why_credential_expires(row: StatusRow, findings: SecretFindings) -> Reason | None:
     if findings.shown.rank == Rank.EXPIRES_IN_OUTAGE:
         return findings.shown.cause
-    if subject.alarm:
-        return Reason.UNMAPPED if subject.alarm.cause == Reason.UNMAPPED else None
+    if row.alarm:
+        return Reason.UNMAPPED if row.alarm.cause == Reason.UNMAPPED else None
     # An outage of Vault may have cost a failing service the credential of another secret.
-    for user in findings.services:
-        if user.name in subject.outages and top_ranked(user.findings).state == State.DEGRADED:
-            return subject.outages[user.name]
+    for service in findings.services:
+        if service.name in row.outages and top_ranked(service.findings).state == State.DEGRADED:
+            return row.outages[service.name]
     return None
 
 
-def expiry_to_show(subject: StatusRow, context: Context) -> float | None:
+def expiry_to_show(row: StatusRow, context: Context) -> float | None:
     """Return when the credential in use expires, if its replacement is held up."""
-    if not subject.deadlines or has_lost_credential(subject.deadlines):
+    if not row.deadlines or has_lost_credential(row.deadlines):
         return None
-    obstacle = _obstacle_to_new_value(subject, context)
-    if subject.target is None or _first_expiry_alarm(subject) or _hold_lasts_until_expiry(obstacle):
-        return first_expiry(subject.deadlines, context)
+    obstacle = _obstacle_to_new_value(row, context)
+    if row.target is None or _first_expiry_alarm(row) or _hold_lasts_until_expiry(obstacle):
+        return first_expiry(row.deadlines, context)
     return None
 
 
-def _obstacle_to_new_value(subject: StatusRow, context: Context) -> Hold | None:
+def _obstacle_to_new_value(row: StatusRow, context: Context) -> Hold | None:
     """Return the lasting hold on mirroring or issuing the next version; None if there is none."""
-    target = subject.target
+    target = row.target
     if target is None or target.hold is None or target.hold.waits:
         return None
     if context.vault.paths.get(target.secret.source) == NOT_QUERIED:

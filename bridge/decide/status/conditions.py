@@ -36,47 +36,45 @@ from bridge.model.versions.version_name import VersionName
 
 
 def build_condition(
-    subject: StatusRow,
+    row: StatusRow,
     findings: SecretFindings,
     rollouts: Mapping[str, RolloutStatus],
     context: Context,
 ) -> Condition:
     """Return a secret's condition; ``rollouts`` has the status of each service, by name."""
-    name, target = subject.name, subject.target
+    name, target = row.name, row.target
     swarm = context.swarm
     shown = findings.shown
     stored = swarm.versions_of(context.instance, name)
     lost_tasks = outdated_tasks_on_down_nodes(
-        name, (user.name for user in subject.services), context
+        name, (service.name for service in row.services), context
     )
     services = tuple(
         service_condition(
-            user, stored, swarm, status=rollouts.get(user.name), lost_tasks=lost_tasks
+            service, stored, swarm, status=rollouts.get(service.name), lost_tasks=lost_tasks
         )
-        for user in findings.services
+        for service in findings.services
     )
     reason, message = with_lost_task_warning(shown, lost_tasks, swarm)
-    message = with_causes_in_message(message, subject, shown)
+    message = with_causes_in_message(message, row, shown)
 
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
     running = oldest_running_version(versions, context.world)
     unused = _unused_versions(target, findings, context) if target else []
     unused_numbers = _unused_numbers(unused, versions)
-    advice = (
-        NO_ADVICE if _needs_no_advice(subject, reason, services) else advice_facts(subject, swarm)
-    )
+    advice = NO_ADVICE if _needs_no_advice(row, reason, services) else advice_facts(row, swarm)
     return Condition(
         name=name,
         state=shown.state,
         reason=reason,
         message=translate_engine_phrases(message) if message else "",
-        cause=root_cause_of(subject, findings, context),
+        cause=root_cause_of(row, findings, context),
         outranked=tuple(
             map(with_plain_message, outranked_findings(findings.secret_findings, shown))
         ),
         services=services,
         kind=target.secret.kind if target else "",
-        vault_version=subject.vault_version,
+        vault_version=row.vault_version,
         running_version=running.version if running else None,
         versions=_version_numbers(versions, target),
         unused=unused_numbers,
@@ -84,31 +82,29 @@ def build_condition(
         version_names=_version_names(versions),
         unused_names=_unused_names(unused, unused_numbers),
         has_files=bool(versions and versions[0].file),
-        hand_made=_hand_made_uses(subject, versions, context) if context.hand_made else (),
+        hand_made=_hand_made_uses(row, versions, context) if context.hand_made else (),
         rotation=_rotation_name(target, context.instance) if target else "",
         created=_content_created(versions, target, context),
         changed=last_change_at(services, stored),
-        overdue_at=subject.age.overdue_at if subject.age else None,
-        overdue=subject.is_overdue,
-        leases=subject.leases
-        if target
-        else leases_of_removed_entry(subject.leases, subject.deadlines),
-        has_lost_credential=subject.is_locked_out(),
-        deadline=expiry_to_show(subject, context),
-        unrevoked=tuple(unrevoked_credentials(subject.holds, swarm)),
+        overdue_at=row.age.overdue_at if row.age else None,
+        overdue=row.is_overdue,
+        leases=row.leases if target else leases_of_removed_entry(row.leases, row.deadlines),
+        has_lost_credential=row.has_service_with_lost_credential(),
+        deadline=expiry_to_show(row, context),
+        unrevoked=tuple(unrevoked_credentials(row.holds, swarm)),
         pause=advice.pause,
         held_by=advice.held_by,
         futile_commands=advice.futile_commands,
         configured=advice.existing_settings,
-        own_steps=rule_specific_steps(subject, services, context),
+        own_steps=rule_specific_steps(row, services, context),
     )
 
 
 def _hand_made_uses(
-    subject: StatusRow, versions: Sequence[SecretVersion], context: Context
+    row: StatusRow, versions: Sequence[SecretVersion], context: Context
 ) -> tuple[HandMadeUse, ...]:
-    if subject.target:
-        source = subject.target.secret.source
+    if row.target:
+        source = row.target.secret.source
     elif versions:
         source = versions[0].identity.source
     else:
@@ -116,19 +112,17 @@ def _hand_made_uses(
     hand_made = context.hand_made_of(source)
     if source.leased:
         # Each secret of a role has credentials of its own.
-        hand_made = tuple(each for each in hand_made if each.secret == subject.name)
+        hand_made = tuple(each for each in hand_made if each.secret == row.name)
     return hand_made_uses(hand_made, context.swarm)
 
 
-def _needs_no_advice(
-    subject: StatusRow, reason: Reason, services: Iterable[ServiceCondition]
-) -> bool:
+def _needs_no_advice(row: StatusRow, reason: Reason, services: Iterable[ServiceCondition]) -> bool:
     """Return whether a secret and its services are up to date, with no lease and nothing overdue.
 
     This is true of most secrets, and saves computing their ``advice_facts`` in every cycle.
     """
     reasons = {reason, *(service.reason for service in services)}
-    return reasons == {Reason.UP_TO_DATE} and not (subject.is_overdue or subject.leases)
+    return reasons == {Reason.UP_TO_DATE} and not (row.is_overdue or row.leases)
 
 
 def last_change_at(
@@ -169,7 +163,7 @@ def _unused_versions(
     nothing needs its value. The label alone is not enough, because removing an outdated label takes
     a cycle.
     """
-    reasons = (top_ranked(user.findings).reason for user in findings.services)
+    reasons = (top_ranked(service.findings).reason for service in findings.services)
     if findings.has_failure or Reason.SERVICE_UNHEALTHY in reasons:
         return []  # the version before may be the rollback target
     if not any(version.unused for version in target.all_versions[1:]):

@@ -47,31 +47,31 @@ class SecretFindings:
     refusal: Hold | None
 
 
-def findings_of(subject: StatusRow, context: Context) -> SecretFindings:
+def findings_of(row: StatusRow, context: Context) -> SecretFindings:
     """Return all findings about a secret and its services, and choose which the status shows."""
     # Start with the delivery of the version: from Vault to the swarm, and on to each service.
-    of_secret = list(_version_findings(subject, context))
-    of_services = list(_service_findings(subject))
+    of_secret = list(_version_findings(row, context))
+    of_services = list(_service_findings(row))
     delivery = top_ranked((*of_secret, *of_services))
 
     # A stored refusal counts only while its action is due. Without Vault, that may be unknown.
     refusal = None
-    is_unknown = context.vault.inferred and subject.vault_version is None
+    is_unknown = context.vault.inferred and row.vault_version is None
     if is_unknown or delivery.state == State.ROLLING:
-        refusal = refusal_blocking_next_version(subject.name, context.swarm)
-    refused = refusal_hold(subject.name, refusal) if refusal else None
+        refusal = refusal_blocking_next_version(row.name, context.swarm)
+    refused = refusal_hold(row.name, refusal) if refusal else None
     if refused:
         of_secret.append(refused.as_finding(Rank.REFUSED))
 
-    if subject.alarm:
+    if row.alarm:
         is_only_outage = (refused or delivery).reason in VAULT_UNAVAILABLE
         of_secret.append(
-            alarm_finding(subject.alarm, subject.deadlines, context, is_only_outage=is_only_outage)
+            alarm_finding(row.alarm, row.deadlines, context, is_only_outage=is_only_outage)
         )
 
     later: dict[str, list[StatusFinding]] = {}
     holds = {
-        (h.service, h.reason): h for h in subject.holds if h.reason in _RANKS_OF_NON_BLOCKING_HOLDS
+        (h.service, h.reason): h for h in row.holds if h.reason in _RANKS_OF_NON_BLOCKING_HOLDS
     }
     for key in sorted(holds):
         hold = holds[key]
@@ -79,19 +79,19 @@ def findings_of(subject: StatusRow, context: Context) -> SecretFindings:
         finding = hold.as_finding(rank_for_service)
         later.setdefault(hold.service, []).append(finding)
         of_services.append(_as_secret_finding(finding, rank_for_secret))
-    for notice in subject.notices:
+    for notice in row.notices:
         if notice.reason == Reason.HAND_MADE_IN_USE:
             finding = notice.as_finding(Rank.KEEPS_HAND_MADE, State.SYNCED)
             later.setdefault(notice.service, []).append(finding)
             of_services.append(_as_secret_finding(finding, Rank.HAND_MADE_WARNING))
 
-    of_secret += subject.non_rollout_findings
+    of_secret += row.non_rollout_findings
     return SecretFindings(
         shown=top_ranked((*of_secret, *of_services)),
         secret_findings=of_secret,
         services=[
-            _with_extra_findings(user, refusal, later.get(user.name, ()))
-            for user in subject.services
+            _with_extra_findings(service, refusal, later.get(service.name, ()))
+            for service in row.services
         ],
         has_failure=delivery.state == State.DEGRADED,
         refusal=refused,
@@ -99,30 +99,30 @@ def findings_of(subject: StatusRow, context: Context) -> SecretFindings:
 
 
 def _with_extra_findings(
-    user: ServiceOfSecret, refusal: RefusedWrite | None, later: Sequence[StatusFinding]
+    service: ServiceOfSecret, refusal: RefusedWrite | None, later: Sequence[StatusFinding]
 ) -> ServiceOfSecret:
     """Return the service with ``later`` added to its findings, and any refusal of its update."""
     added = list(later)
-    if refusal and user.name in refusal.services:
-        update = top_ranked(user.findings)
+    if refusal and service.name in refusal.services:
+        update = top_ranked(service.findings)
         if update.state == State.ROLLING:
             hold = Hold(
                 secret=update.secret,
-                service=user.name,
+                service=service.name,
                 reason=refusal.reason,
                 message=refusal.message,
             )
             added.append(hold.as_finding(Rank.UPDATE_REFUSED))
-    return replace(user, findings=(*user.findings, *added)) if added else user
+    return replace(service, findings=(*service.findings, *added)) if added else service
 
 
-def _service_findings(subject: StatusRow) -> Iterator[StatusFinding]:
+def _service_findings(row: StatusRow) -> Iterator[StatusFinding]:
     """Yield the top finding of each service that is not ``Synced``, ranked for the secret."""
-    if subject.target is None:
+    if row.target is None:
         return  # the services' findings would only repeat why no such secret is configured
-    hold = subject.target.hold
-    for user in subject.services:
-        finding = top_ranked(user.findings)
+    hold = row.target.hold
+    for service in row.services:
+        finding = top_ranked(service.findings)
         if finding.state == State.DEGRADED:
             yield _as_secret_finding(finding, Rank.SERVICE_DEGRADED)
         elif finding.state == State.HELD and hold and hold.waits:
@@ -148,11 +148,11 @@ def _as_secret_finding(finding: StatusFinding, rank: Rank) -> StatusFinding:
     )
 
 
-def _version_findings(subject: StatusRow, context: Context) -> Iterator[StatusFinding]:
-    target = subject.target
+def _version_findings(row: StatusRow, context: Context) -> Iterator[StatusFinding]:
+    target = row.target
     if target is None:
         yield _finding_of_version_hold(
-            subject.unresolved_hold or _unconfigured_secret_hold(subject.name, context)
+            row.unresolved_hold or _unconfigured_secret_hold(row.name, context)
         )
         return
     if target.hold:
@@ -160,15 +160,15 @@ def _version_findings(subject: StatusRow, context: Context) -> Iterator[StatusFi
     if target.create:
         yield StatusFinding(
             rank=Rank.NEW_VERSION,
-            secret=subject.name,
+            secret=row.name,
             state=State.ROLLING,
             reason=target.create.reason,
             message=target.create.why,
         )
     elif failure := _failure_on_removed_service(target, context.swarm):
         yield failure
-    for rank, reason, message in _holds_on_next_rollout(subject.name, context):
-        yield Hold(secret=subject.name, reason=reason, message=message).as_finding(rank)
+    for rank, reason, message in _holds_on_next_rollout(row.name, context):
+        yield Hold(secret=row.name, reason=reason, message=message).as_finding(rank)
 
 
 def _finding_of_version_hold(hold: Hold) -> StatusFinding:

@@ -15,7 +15,7 @@ from bridge.decide.hand_made import HandMadeSecret
 from bridge.decide.services.files import service_files_of
 from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
-from bridge.model.advice.table import NAME_ALIAS
+from bridge.model.advice.table import USE_ALIAS_IN_STACK_FILE
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.conditions import HandMadeUse, Hold
@@ -49,7 +49,7 @@ def report_hand_made(
             service=service.name,
             reason=Reason.HAND_MADE_IN_USE,
             message=f"it has the hand-made {names}, which no rotation replaces",
-            steps=_steps(kept[0], service, versions),
+            steps=_advice_steps(kept[0], service, versions),
         )
         if any(_was_rotated_after(each.docker_secret, versions) for each in kept):
             message = f"it still has the hand-made {names}, although Vault has a newer value"
@@ -145,7 +145,9 @@ def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVer
     return is_later_write and parse_seconds(first.identity.created) > docker_secret.created
 
 
-def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[SecretVersion]) -> Steps:
+def _advice_steps(
+    hand_made: HandMadeSecret, service: Service, versions: Sequence[SecretVersion]
+) -> Steps:
     entry, docker_secret = hand_made.entry, hand_made.docker_secret
     remove = Shell(("docker", "service", "update", "--secret-rm", docker_secret.name, SERVICE))
     take_away = Step("take it out of the service", remove, when="the service does not read it")
@@ -166,7 +168,13 @@ def _steps(hand_made: HandMadeSecret, service: Service, versions: Sequence[Secre
     steps: Steps = ()
     if entry.aliases and service.stack:
         page = "how-to/from-hand-rotation.md#4-name-the-aliases-in-the-stack-files"
-        steps = (replace(NAME_ALIAS, text=f"{NAME_ALIAS.text}, and deploy it", page=page),)
+        steps = (
+            replace(
+                USE_ALIAS_IN_STACK_FILE,
+                text=f"{USE_ALIAS_IN_STACK_FILE.text}, and deploy it",
+                page=page,
+            ),
+        )
     if not why_not_adoptable(entry):
         first, *further = _adoption_steps(entry, docker_secret)
         return (*steps, replace(first, then=False), *further)

@@ -21,7 +21,7 @@ from bridge.model.versions.version_name import VersionName
 
 
 def service_condition(
-    user: ServiceOfSecret,
+    service_row: ServiceOfSecret,
     versions: Sequence[SecretVersion],
     swarm: SwarmView,
     *,
@@ -33,37 +33,37 @@ def service_condition(
     Args:
         lost_tasks: The tasks of any service that may run a former version on a lost node.
     """
-    shown = top_ranked(user.findings)
-    service = swarm.service_by_name.get(user.name)
+    shown = top_ranked(service_row.findings)
+    service = swarm.service_by_name.get(service_row.name)
     own_lost_tasks = [task for task in lost_tasks if service and task.service_id == service.id]
     reason, message = with_lost_task_warning(shown, own_lost_tasks, swarm)
     return ServiceCondition(
-        name=user.name,
-        version=user.version,
+        name=service_row.name,
+        version=service_row.version,
         state=shown.state,
         reason=reason,
         message=translate_engine_phrases(message) if message else "",
-        tasks=_shown_task_counts(user, shown, service, versions, swarm) if service else None,
+        tasks=_shown_task_counts(service_row, shown, service, versions, swarm) if service else None,
         changed=last_rollout_event_at(service, versions) if service else None,
-        asked_by=user.asked_by,
+        asked_by=service_row.asked_by,
         phase=status.phase if status else None,
         is_named=shown.is_named,
         error=shown.error,
         steps=shown.steps,
-        outranked=tuple(map(with_plain_message, outranked_findings(user.findings, shown))),
-        hidden_failure=_hidden_failure(user, shown, status),
-        version_name=_version_name(user, service, versions) if service else None,
+        outranked=tuple(map(with_plain_message, outranked_findings(service_row.findings, shown))),
+        hidden_failure=_hidden_failure(service_row, shown, status),
+        version_name=_version_name(service_row, service, versions) if service else None,
     )
 
 
 def _shown_task_counts(
-    user: ServiceOfSecret,
+    service_row: ServiceOfSecret,
     shown: StatusFinding,
     service: Service,
     versions: Sequence[SecretVersion],
     swarm: SwarmView,
 ) -> tuple[int, int]:
-    if shown.reason != Reason.HAND_MADE_IN_USE or user.version is not None:
+    if shown.reason != Reason.HAND_MADE_IN_USE or service_row.version is not None:
         return task_counts(service, versions, swarm)
     # The service has no version to count, and 0/2 would read as an outage.
     tasks = swarm.tasks_by_service.get(service.id, ())
@@ -72,23 +72,23 @@ def _shown_task_counts(
 
 
 def _version_name(
-    user: ServiceOfSecret, service: Service, versions: Sequence[SecretVersion]
+    service_row: ServiceOfSecret, service: Service, versions: Sequence[SecretVersion]
 ) -> VersionName | None:
     for version in versions:
-        if version.identity.version == user.version and version.id in service.secret_ids:
+        if version.identity.version == service_row.version and version.id in service.secret_ids:
             return version.name
     return None
 
 
 def _hidden_failure(
-    user: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
+    service_row: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
 ) -> ServiceFailure | None:
     """Return the failure of a service whose status shows an update or a hold instead; else None."""
     if shown.state == State.DEGRADED:
         return None
     if status and shown.secret in status.failures:
         return ServiceFailure(status.failures[shown.secret], "it has to leave a failed version")
-    for finding in outranked_findings(user.findings, shown):
+    for finding in outranked_findings(service_row.findings, shown):
         if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
             return ServiceFailure(finding.reason, translate_engine_phrases(finding.message))
     return None

@@ -95,16 +95,16 @@ class StatusRow:
         }
         return [(failing[hold.service], hold) for hold in holds if hold.service in failing]
 
-    def is_locked_out(self) -> bool:
+    def has_service_with_lost_credential(self) -> bool:
         """Return whether a service has a dead credential, or is not yet up on its replacement."""
         if has_lost_credential(self.deadlines):
             return True
-        for user in self.services:
-            if user.dead_credential is None:
+        for service in self.services:
+            if service.dead_credential is None:
                 continue
             # A service that fails on the replacement, or cannot start, has another problem.
-            is_in_spec = user.dead_credential.identity.version == user.version
-            if is_in_spec or top_ranked(user.findings).state == State.ROLLING:
+            is_in_spec = service.dead_credential.identity.version == service.version
+            if is_in_spec or top_ranked(service.findings).state == State.ROLLING:
                 return True
         return False
 
@@ -122,7 +122,7 @@ def services_of_secret(
     """
     secret = target.secret
     origins = {mapping.service: mapping.asked_by for mapping in secret.services}
-    users = []
+    services = []
     for rollout in rollouts:
         name = rollout.service.name
         current = rollout.bindings[secret.name].current
@@ -132,7 +132,7 @@ def services_of_secret(
         is_failing = bool(findings) and rollout.failure_on(secret.name) is not None
         is_broken = is_failing and is_broken_until_updated(rollout, secret.name)
         dead = dead_credential(rollout, secret.name)
-        users.append(
+        services.append(
             ServiceOfSecret(
                 name,
                 number,
@@ -142,8 +142,8 @@ def services_of_secret(
                 dead_credential=dead,
             )
         )
-    served = {user.name for user in users}
-    return users + [user for user in without if user.name not in served]
+    served = {service.name for service in services}
+    return services + [service for service in without if service.name not in served]
 
 
 def unserved_services(
@@ -154,13 +154,13 @@ def unserved_services(
     unserved += [(hold, AskedBy.LABEL) for hold in context.unmet if hold.service]
     by_secret: dict[str, list[ServiceOfSecret]] = {}
     for hold, origin in unserved:
-        user = ServiceOfSecret(hold.service, None, origin, [hold.as_finding(Rank.CHANGE_HELD)])
-        by_secret.setdefault(hold.secret, []).append(user)
+        service = ServiceOfSecret(hold.service, None, origin, [hold.as_finding(Rank.CHANGE_HELD)])
+        by_secret.setdefault(hold.secret, []).append(service)
     return by_secret
 
 
 def with_hand_made_services(
-    users: Sequence[ServiceOfSecret], reports: Iterable[Hold]
+    services: Sequence[ServiceOfSecret], reports: Iterable[Hold]
 ) -> Sequence[ServiceOfSecret]:
     """Return the given services, plus those that have the secret only as a hand-made one.
 
@@ -168,5 +168,8 @@ def with_hand_made_services(
         reports: The secret's holds and notices.
     """
     names = {report.service for report in reports if report.reason == Reason.HAND_MADE_IN_USE}
-    names.difference_update(user.name for user in users)
-    return [*users, *(ServiceOfSecret(name, None, AskedBy.REFERENCE, ()) for name in sorted(names))]
+    names.difference_update(service.name for service in services)
+    return [
+        *services,
+        *(ServiceOfSecret(name, None, AskedBy.REFERENCE, ()) for name in sorted(names)),
+    ]

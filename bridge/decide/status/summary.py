@@ -58,7 +58,7 @@ def assemble_plan(
         generations = generations_by_name(context)
     wanted = decision.chains
     targets = versions.targets
-    ages = _ages(targets, context)
+    ages = _max_age_deadlines(targets, context)
     overdue = [age.notice for age in ages.values() if age.notice]
     decision = replace(
         decision,
@@ -73,7 +73,7 @@ def assemble_plan(
     reported = non_rollout_findings(
         targets, context, decision=decision, leases=credentials.decision, aliases=aliases
     )
-    subjects = _status_rows(
+    rows = _status_rows(
         decision,
         targets,
         services,
@@ -86,11 +86,11 @@ def assemble_plan(
 
     conditions = []
     holds = list(decision.holds)
-    for subject in subjects:
-        findings = findings_of(subject, context)
-        further = tuple(_stored_holds(subject, findings))
+    for row in rows:
+        findings = findings_of(row, context)
+        further = tuple(_stored_holds(row, findings))
         holds += further
-        complete = replace(subject, holds=(*subject.holds, *further)) if further else subject
+        complete = replace(row, holds=(*row.holds, *further)) if further else row
         conditions.append(build_condition(complete, findings, services.rollouts, context))
     holds += _holds_on_all_secrets(context)
 
@@ -111,7 +111,7 @@ def assemble_plan(
             vault_errors_to_publish(versions.unlimited, context), deadlines, context
         ),
         rollouts=services.rollouts,
-        unconfirmed=_unconfirmed_ids(generations),
+        unconfirmed=_unconfirmed_generation_ids(generations),
     )
 
 
@@ -142,16 +142,18 @@ def _status_rows(
     outages = dict(services_at_risk_in_outage(deadlines, alarms, context))
     for name in (*target_by_name, *sorted(context.unconfigured_versions), *unmet):
         target = target_by_name.get(name)
-        users = () if name in context.unconfigured_versions else without.get(name, ())
+        own_services = () if name in context.unconfigured_versions else without.get(name, ())
         if target:
-            users = services_of_secret(target, services.users[name], users)
+            own_services = services_of_secret(target, services.users[name], own_services)
         if context.hand_made:
-            users = with_hand_made_services(users, (*holds.get(name, ()), *notices.get(name, ())))
+            own_services = with_hand_made_services(
+                own_services, (*holds.get(name, ()), *notices.get(name, ()))
+            )
         yield StatusRow(
             name=name,
             target=target,
             unresolved_hold=unmet.get(name),
-            services=users,
+            services=own_services,
             non_rollout_findings=findings.get(name, ()),
             holds=holds.get(name, ()),
             notices=notices.get(name, ()),
@@ -163,21 +165,21 @@ def _status_rows(
         )
 
 
-def _stored_holds(subject: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
+def _stored_holds(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
     """Yield holds for a secret's stored refusal and for its pause.
 
     The refusal is reported only if the secret has no lasting hold. The pause is reported only if no
     step has reported it, and the secret is ``Degraded`` or its version is set aside.
     """
-    if findings.refusal and not subject.lasting_holds():
+    if findings.refusal and not row.lasting_holds():
         yield findings.refusal
     # Whoever fixes the service, or writes a better version, must know that no rollout will follow.
     shown = findings.shown
     awaits_correction = shown.state == State.DEGRADED or shown.reason == Reason.SET_ASIDE
-    if awaits_correction and all(hold.reason != Reason.PAUSED for hold in subject.holds):
+    if awaits_correction and all(hold.reason != Reason.PAUSED for hold in row.holds):
         for finding in findings.secret_findings:
             if finding.rank == Rank.PAUSED:
-                yield Hold(secret=subject.name, reason=finding.reason, message=finding.message)
+                yield Hold(secret=row.name, reason=finding.reason, message=finding.message)
 
 
 def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
@@ -208,7 +210,7 @@ def _next_wakeup(
     return min((at for at in times if at > context.now), default=None)
 
 
-def _unconfirmed_ids(generations: Generations) -> frozenset[str]:
+def _unconfirmed_generation_ids(generations: Generations) -> frozenset[str]:
     """Return the ids of the generations that are not known to work, for all types of source."""
     unconfirmed = set()
     for generation in (g for of_secret in generations.values() for g in of_secret):
@@ -244,7 +246,9 @@ def _is_work_in_progress(
     return any(s.is_rolling for c in conditions for s in c.services)
 
 
-def _ages(targets: Iterable[SecretTarget], context: Context) -> dict[str, MaxAgeDeadline]:
+def _max_age_deadlines(
+    targets: Iterable[SecretTarget], context: Context
+) -> dict[str, MaxAgeDeadline]:
     """Return the ``max_age`` deadline of each secret that has one, by secret name."""
     ages = (
         (target.secret.name, max_age_deadline_of(target, context.world, context.now))

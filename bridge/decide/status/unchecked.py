@@ -33,7 +33,7 @@ def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[Secr
                 yield version
 
 
-def with_unchecked_reasons(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
+def with_unchecked_causes(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
     """Return the plan with each ``Condition.unchecked`` set from ``causes``, by secret name."""
     if not causes:
         return plan
@@ -49,6 +49,6 @@ def with_leaders_precheck_state(
     If no bridge leads, every secret with a credential for ``precheck`` to check is marked.
     """
     if holder and holder.leads(now):
-        return with_unchecked_reasons(plan, holder.unchecked)
+        return with_unchecked_causes(plan, holder.unchecked)
     names = (version.secret for version in generations_to_precheck(desired, swarm))
-    return with_unchecked_reasons(plan, dict.fromkeys(names, UncheckedCause.NO_BRIDGE))
+    return with_unchecked_causes(plan, dict.fromkeys(names, UncheckedCause.NO_BRIDGE))

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from bridge.decide.context import Context
-from bridge.decide.versions.stack_owned import stack_label
+from bridge.decide.versions.stack_owned import stack_labels_to_drop
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import DesiredSecret
@@ -180,7 +180,7 @@ def _adopt_as_aliases(
                 reason=Reason.ALIAS_SWITCHING,
                 why="it was made by hand, and is the alias from now on",
                 put=alias_labels(context.instance, secret.name, file, None),
-                drop=stack_label(docker_secret),
+                drop=stack_labels_to_drop(docker_secret),
             )
 
 
@@ -228,7 +228,7 @@ def _adoption_label_writes(
                 reason=Reason.ADOPTED,
                 why=why,
                 put=put,
-                drop=stack_label(docker_secret),
+                drop=stack_labels_to_drop(docker_secret),
             )
 
 

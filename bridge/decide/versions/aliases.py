@@ -79,7 +79,7 @@ def alias_state_of(
     missing = tuple(
         pair for pair in configured if pair[1].lower() not in swarm.secret_by_lower_name
     )
-    held = min(_versions_in(present, swarm), key=by_order, default=None)
+    held = min(_versions_held_by(present, swarm), key=by_order, default=None)
     urgent = bool(missing) or (held is not None and _is_unsafe_to_deploy(held, target))
     due = _wanted_version(target, held, partly_proved, context, urgent=urgent)
     returned_to = _version_after_failed_rollback(target, swarm)
@@ -88,7 +88,7 @@ def alias_state_of(
         due = returned_to
         urgent = True
     aliases = AliasState(present=present, missing=missing, held=held, urgent=urgent, due=due)
-    return _with_changes(aliases, due, target, context) if due else aliases
+    return _with_needed_changes(aliases, due, target, context) if due else aliases
 
 
 def _prefers_returned_version(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
@@ -121,7 +121,7 @@ def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> Se
     return min(versions, key=by_order, default=None)
 
 
-def _with_changes(
+def _with_needed_changes(
     aliases: AliasState, due: SecretVersion, target: SecretTarget, context: Context
 ) -> AliasState:
     outdated, unchanged = [], []
@@ -136,7 +136,7 @@ def _with_changes(
     return replace(aliases, outdated=tuple(outdated), unchanged=tuple(unchanged), lacking=lacking)
 
 
-def _versions_in(aliases: Sequence[Alias], swarm: SwarmView) -> list[SecretVersion]:
+def _versions_held_by(aliases: Sequence[Alias], swarm: SwarmView) -> list[SecretVersion]:
     versions = (swarm.version_by_id.get(alias.version_id or "") for alias in aliases)
     return [version for version in versions if version]
 
@@ -172,7 +172,7 @@ def _wanted_version(
     if usable and awaits_deploy and not is_redeployed:
         proven = usable[0]  # only tasks that a deploy starts from the alias can prove it
     if urgent:
-        return _best_available(proven, usable, target, context) or held
+        return _version_for_urgent_switch(proven, usable, target, context) or held
     if proven is None:
         return held
     if held and held in target.mirrors and proven.order < held.order:
@@ -180,7 +180,7 @@ def _wanted_version(
     return proven
 
 
-def _best_available(
+def _version_for_urgent_switch(
     proven: SecretVersion | None,
     usable: Sequence[SecretVersion],
     target: SecretTarget,
@@ -224,7 +224,7 @@ def _usable_versions(
         facts = replace(target.facts_of(version), is_read_from_vault=version.id in readable)
         if not is_usable(version, HandoutPurpose.ROLLOUT, facts):
             continue
-        if _is_kept_from_deploys(version, target, swarm) and not (
+        if _is_ruled_out_by_quarantine(version, target, swarm) and not (
             urgent and version.is_rollout_complete
         ):
             continue
@@ -232,7 +232,9 @@ def _usable_versions(
     return usable
 
 
-def _is_kept_from_deploys(version: SecretVersion, target: SecretTarget, swarm: SwarmView) -> bool:
+def _is_ruled_out_by_quarantine(
+    version: SecretVersion, target: SecretTarget, swarm: SwarmView
+) -> bool:
     """Return whether a quarantine for some service rules a version out for the aliases.
 
     A deploy could otherwise give the version to that service.

@@ -26,7 +26,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, PendingConfirmation
 from bridge.model.reasons import GONE_FROM_VAULT, VAULT_UNAVAILABLE, Reason, ReasonFamily
 from bridge.model.stored.docker_secret import StoredFile
-from bridge.model.stored.same_content import with_other_content
+from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.vault.view import VaultView
@@ -165,7 +165,7 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
         create,
         preceding=preceding,
         unmirrored=tuple(unmirrored),
-        is_rotation_open=_is_rotation_unconfirmed(target, context),
+        is_rotation_open=_is_last_rotation_unfinished(target, context),
         outgoing=_versions_being_replaced(target, context.swarm),
     )
     return replace(target, create=create)
@@ -173,13 +173,13 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
 
 def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[SecretVersion, ...]:
     """Return the versions that have worked, and are still in use or not yet declared unused."""
-    left_ids = _ids_not_yet_released(target)
+    left_ids = _ids_not_yet_retired(target)
     # A version that has worked nowhere may hold the new password, with a typo in another field.
     proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
     return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
 
 
-def _ids_not_yet_released(target: SecretTarget) -> set[str]:
+def _ids_not_yet_retired(target: SecretTarget) -> set[str]:
     """Return the ids of the versions that services had, and that are not yet unused or retired."""
     last_good = next((version for version in target.mirrors if version.counts_as_working), None)
     had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
@@ -199,7 +199,7 @@ def _ids_replaced_since_adoption(last_good: SecretVersion, target: SecretTarget)
     return adopted_ids.intersection(entry.id for entry in last_good.replaces)
 
 
-def _is_rotation_unconfirmed(target: SecretTarget, context: Context) -> bool:
+def _is_last_rotation_unfinished(target: SecretTarget, context: Context) -> bool:
     """Return whether the rotation to the newest mirrored version is known to be unfinished.
 
     It is unfinished while the version is not proven, or while a former value of the path is in use.
@@ -209,7 +209,7 @@ def _is_rotation_unconfirmed(target: SecretTarget, context: Context) -> bool:
         return True
     # Another secret of the path may be held on the former version, as after a `put` that dropped
     # its field. The write that corrects this completes the rotation.
-    for former in with_other_content(newest, older):
+    for former in versions_with_other_bytes(newest, older):
         awaits_mark = not (former.leased or former.declared_unused)
         is_same_path = former.identity.source == newest.identity.source
         if awaits_mark and is_same_path and former.identity in context.swarm.identities_in_use:

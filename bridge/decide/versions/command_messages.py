@@ -95,7 +95,7 @@ def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmVie
     if retry_moves_a_service(versions, swarm):
         return f"What failed of {name} will be retried."
     newest = next(filter(_is_usable_after_retry, versions), None)
-    if newest is None or not any(map(_is_retried, versions)):
+    if newest is None or not any(map(_has_failure_to_retry, versions)):
         return ""
     return (
         f"There is nothing to retry, since {newest.docker_name} is not set aside for a failure."
@@ -110,12 +110,12 @@ def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -
     if any(held_by_failed_release(versions, swarm)):
         return True
     newest = next(filter(_is_usable_after_retry, versions), None)
-    return (newest is not None and _is_retried(newest)) or bool(
+    return (newest is not None and _has_failure_to_retry(newest)) or bool(
         versions_left_manually(versions, swarm)
     )
 
 
-def _is_retried(version: SecretVersion) -> bool:
+def _has_failure_to_retry(version: SecretVersion) -> bool:
     return bool(version.blocked or quarantines_lifted_by(version, RequestCommand.RETRY))
 
 
@@ -254,7 +254,7 @@ def resume_effect(
     rolled_back = tuple(
         n for n, versions in by_secret.items() if is_rolled_back(versions, swarm.wishes.get(n))
     )
-    quarantined = _releasable_names(chain.from_iterable(by_secret[n] for n in rolled_back))
+    quarantined = _names_lifted_by_resume(chain.from_iterable(by_secret[n] for n in rolled_back))
     paused = pause_of(swarm.pauses, name) if name else swarm.pauses
     state_is_lost = not swarm.has_state and any(by_secret.values())  # this holds like a pause
     if paused or state_is_lost:
@@ -278,7 +278,7 @@ def resume_effect(
     return ResumeEffect((f"{name} is neither paused nor rolled back.", *stays))
 
 
-def _releasable_names(versions: Iterable[SecretVersion]) -> str:
+def _names_lifted_by_resume(versions: Iterable[SecretVersion]) -> str:
     """Return the names of the versions whose quarantine ``resume`` would lift, as text."""
     return ", ".join(
         version.docker_name

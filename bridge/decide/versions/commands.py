@@ -15,7 +15,7 @@ from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
 from bridge.model.stored.history import without_adoption_marks
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
-from bridge.model.stored.same_content import with_other_content
+from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
@@ -119,7 +119,7 @@ def default_rollback_target(
         return replace(
             facts_of(version),
             is_directly_previous=last_good is None or version.order >= last_good.order,
-            is_quarantine_being_lifted=_is_released_by(pending, version),
+            is_quarantine_being_lifted=_is_quarantine_lifted_by(pending, version),
         )
 
     targets = rollback_targets(earlier, current, HandoutPurpose.COMMAND, facts)
@@ -127,7 +127,7 @@ def default_rollback_target(
     return min(targets, key=lambda version: version.id in rejected_ids, default=None)
 
 
-def previous_sound_version(
+def previous_unfailed_version(
     versions: Sequence[SecretVersion],
     pending: OperatorRequest | None = None,
     *,
@@ -147,29 +147,34 @@ def _current_and_earlier(
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.
-    released = [v for v in versions if not v.is_quarantined_for_all or _is_released_by(pending, v)]
+    unquarantined = [
+        v for v in versions if not v.is_quarantined_for_all or _is_quarantine_lifted_by(pending, v)
+    ]
     current = None
-    if released and not vault_is_ahead:
-        current = released.pop(0)
+    if unquarantined and not vault_is_ahead:
+        current = unquarantined.pop(0)
         # Patching another field also creates a version. Skip the versions with the current bytes,
         # since a rollback to them would change nothing.
         others = {
-            v.id for v in with_other_content(current, versions[versions.index(current) + 1 :])
+            v.id
+            for v in versions_with_other_bytes(current, versions[versions.index(current) + 1 :])
         }
-        released = [version for version in released if version.id in others]
+        unquarantined = [version for version in unquarantined if version.id in others]
     # A failure of one service rules a version out, even after a retry, until it is good.
-    earlier = [version for version in released if not (version.has_failed or version.is_gone)]
-    return current, _only_versions_that_worked(earlier, released)
+    earlier = [version for version in unquarantined if not (version.has_failed or version.is_gone)]
+    return current, _only_versions_that_worked(earlier, unquarantined)
 
 
 def _only_versions_that_worked(
-    earlier: list[SecretVersion], released: Sequence[SecretVersion]
+    earlier: list[SecretVersion], unquarantined: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
     """Return the versions in ``earlier`` that have worked on some service.
 
     If no version has run at all, as when all services are jobs, return all of ``earlier``.
     """
-    if not any(version.counts_as_working_anywhere or version.unconfirmed for version in released):
+    if not any(
+        version.counts_as_working_anywhere or version.unconfirmed for version in unquarantined
+    ):
         return earlier
     return [version for version in earlier if version.counts_as_working_anywhere]
 
@@ -199,7 +204,7 @@ def destroyed_hint(version: SecretVersion) -> str:
     return f"only if its value is still valid and safe, `{command}` returns to it"
 
 
-def _is_released_by(pending: OperatorRequest | None, version: SecretVersion) -> bool:
+def _is_quarantine_lifted_by(pending: OperatorRequest | None, version: SecretVersion) -> bool:
     requests = (pending, *pending.then) if pending else ()
     return any("" in quarantines_lifted_by(version, request.do) for request in requests)
 

@@ -59,7 +59,9 @@ def content_dates_by_version(
         ):
             # The pruned version with the same bytes counts as good, as in the status in Vault.
             newest_good = newest_good or version_dates.created
-        unchanged = version.id in repeats or _is_unchanged(version, version_dates, newest_good)
+        unchanged = version.id in repeats or _has_no_newer_content(
+            version, version_dates, newest_good
+        )
         dates[version.id] = replace(version_dates, unchanged=unchanged)
         if version.counts_as_working:
             newest_good = max(
@@ -82,7 +84,9 @@ def _may_have_older_content(version: SecretVersion) -> bool:
     return bool(version.dated or version.same or version.unchanged or version.adopted)
 
 
-def _is_unchanged(version: SecretVersion, dates: ContentDates, newest_good: str | None) -> bool:
+def _has_no_newer_content(
+    version: SecretVersion, dates: ContentDates, newest_good: str | None
+) -> bool:
     """Return whether a version's content is no newer than what services already had.
 
     Args:
@@ -112,7 +116,7 @@ def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str
         equals.setdefault(other, []).append(one)
     for version in versions:
         if _is_same_as_pruned_version(version, times) and (
-            before := _previous_time(version, world)
+            before := _preceding_version_created(version, world)
         ):
             times |= {stored.id: before for stored in version.files.values()}
     # All Docker secrets with equal bytes get the earliest time among them.
@@ -156,7 +160,7 @@ def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]
     return bool(version.same) and version.same not in existing
 
 
-def _previous_time(version: SecretVersion, world: World) -> str | None:
+def _preceding_version_created(version: SecretVersion, world: World) -> str | None:
     """Return when Vault created the preceding version; None if that is unknown.
 
     Content that a version repeats from any earlier version is at least that old.

@@ -25,7 +25,7 @@ def versions_to_compare_flaws(
     a blank must not pass because the secret began as a placeholder. The result is empty if the
     value is approved or already mirrored, so that no flaw holds it.
     """
-    if _is_accepted(name, identity, versions, swarm):
+    if _is_mirrored_or_approved(name, identity, versions, swarm):
         return ()
     sound = [version for version in versions if not version.quarantined]
     return tuple({version.id: version for version in (*versions[:1], *sound[:1])}.values())
@@ -36,7 +36,7 @@ def is_damage_approved(
 ) -> bool:
     """Return whether a verdict is about damage that an operator has accepted."""
     is_damage = verdict.reason == Reason.CONTENT_DAMAGED
-    return is_damage and _is_accepted(name, verdict.identity, versions, swarm)
+    return is_damage and _is_mirrored_or_approved(name, verdict.identity, versions, swarm)
 
 
 def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | None:
@@ -47,7 +47,7 @@ def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | No
     return None if is_damage_approved(verdict, name, (), swarm) else verdict
 
 
-def _is_accepted(
+def _is_mirrored_or_approved(
     name: str, identity: Identity, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     if any(version.identity == identity for version in versions):

@@ -25,7 +25,7 @@ from bridge.decide.versions.late_writes import (
     rollback_reason,
     unmirrored_writes,
 )
-from bridge.decide.versions.refused_adoptions import refused_by_guard
+from bridge.decide.versions.refused_adoptions import request_refused_by_guard
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.advice.table import ROTATE, USUAL_STEPS, rollback_to_withheld_step
@@ -113,7 +113,7 @@ def _complete_or_refuse(target: SecretTarget, request: OperatorRequest, context:
         return ()
     if isinstance(answer, str):
         return (_store_refusal(name, request, replace(request, refused=answer)),)
-    if refused := refused_by_guard(target.secret, request, answer, context):
+    if refused := request_refused_by_guard(target.secret, request, answer, context):
         return (_store_refusal(name, request, refused),)
     if request.do == RequestCommand.ROTATE and answer:
         return answer  # the request stays until the new generation exists

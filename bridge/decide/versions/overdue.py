@@ -57,7 +57,7 @@ def max_age_deadline_of(target: SecretTarget, world: World, now: float) -> MaxAg
     created = timestamp(parse_seconds(content.created))
     subject = _describe_content(used, content)
     message = f"{subject} in use dates from {created}, older than `max_age: {duration_text(limit)}`"
-    steps = _steps(target, used, dates, now - limit)
+    steps = _steps_for_overdue_secret(target, used, dates, now - limit)
     notice = Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message, steps=steps)
     return MaxAgeDeadline(overdue_at, notice)
 
@@ -71,7 +71,7 @@ def _describe_content(version: SecretVersion, content: ContentDates) -> str:
     return f"the content of {name}"
 
 
-def _steps(
+def _steps_for_overdue_secret(
     target: SecretTarget, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
 ) -> Steps:
     """Return the steps that an operator can take to clear the notice of an overdue secret.

@@ -64,10 +64,10 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
 
     1. A needed version stays: see ``SwarmView.needed_ids`` (I1). So does a hand-made one that Vault
        lacks, since nobody could recreate it.
-    2. Rollback targets stay: see ``protected_rollback_target_ids`` and ``_newest_good``.
+    2. Rollback targets stay: see ``protected_rollback_target_ids`` and ``_newest_good_ids``.
     3. A version that was destroyed in Vault is removed early: its value must be kept nowhere. If
        some of its files are needed, only the other files are removed.
-    4. Of the rest, the newest stay (see ``_retained``), and those younger than ``min_age``.
+    4. Of the rest, the newest stay (see ``_retained_ids``), and those younger than ``min_age``.
     """
     if _is_too_early_to_prune(target, swarm):
         return Pruning((), ())
@@ -75,16 +75,16 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     destroyed = {v.id for v in own if v.id in target.destroyed and v.identity != target.current}
     if len(own) <= retain.versions and not destroyed:
         return Pruning((), ())
-    unneeded = _unneeded(own, swarm)
+    unneeded = _unneeded_versions(own, swarm)
     removals = list(_partial_removals(target, destroyed, swarm))
     if not unneeded:
         return Pruning(tuple(removals), ())
     kept = protected_rollback_target_ids(own, target.secret.source) | (
-        _retained(own, target, retain) - destroyed
+        _retained_ids(own, target, retain) - destroyed
     )
     kept |= (
         _valid_generation_ids(target)
-        | _newest_good(target)
+        | _newest_good_ids(target)
         | _default_rollback_target_ids(target, retain)
     )
     kept |= _ids_recording_vault_seal(target, destroyed, swarm)
@@ -121,7 +121,7 @@ def _ids_recording_vault_seal(
     return {version.id for version in sealing if version.leased or version.id not in destroyed}
 
 
-def _newest_good(target: SecretTarget) -> set[str]:
+def _newest_good_ids(target: SecretTarget) -> set[str]:
     """Return the ids of the newest good version, and of the newest that counts as working.
 
     A version is left out if services may not return to it. ``retain.versions`` alone would not keep
@@ -208,7 +208,7 @@ def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret
     ]
 
 
-def _unneeded(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
+def _unneeded_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
     """Return the versions that nothing needs and that may be removed, in the given order (I1)."""
     needed = swarm.needed_ids
     versions = (v for v in versions if v.removed or not v.identity.is_hand_made)
@@ -235,7 +235,7 @@ def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
     )
 
 
-def _retained(
+def _retained_ids(
     versions: Sequence[SecretVersion], target: SecretTarget, retain: Retain
 ) -> frozenset[str]:
     """Return the ids of the versions that ``retain.versions`` keeps.
@@ -249,11 +249,11 @@ def _retained(
     sound = [v for v in usable if not (v.quarantined or v.has_failed)]
     kept: set[str] = set()
     for group in (versions, usable, sound):
-        kept.update(version.id for version in _newest(group, retain.versions))
+        kept.update(version.id for version in _newest_versions(group, retain.versions))
     return frozenset(kept)
 
 
-def _newest(versions: Sequence[SecretVersion], count: int) -> Sequence[SecretVersion]:
+def _newest_versions(versions: Sequence[SecretVersion], count: int) -> Sequence[SecretVersion]:
     """Return the ``count`` newest versions; copies of one version count as one."""
     if len(versions) <= count:
         return versions

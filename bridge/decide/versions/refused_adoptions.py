@@ -4,10 +4,10 @@ Say that an operator adopts the hand-made Docker secret `old_pw` as a version of
 stores a request, and the bridge carries it out by labelling `old_pw`. The guard, the proxy before
 the engine, allows that only if the entry of `db` lists `old_pw` in ``adopt_names``.
 
-While a request is pending, `db` does not rotate. So ``refused_by_guard`` marks it as refused, and
-notes the present ``adopt_names``. Once the operator deploys a configuration with other names,
-``with_adoptions_retried`` makes the request pending again. It thus does not matter whether `adopt`
-or that deploy comes first.
+While a request is pending, `db` does not rotate. So ``request_refused_by_guard`` marks it as
+refused, and notes the present ``adopt_names``. Once the operator deploys a configuration with other
+names, ``with_adoptions_retried`` makes the request pending again. It thus does not matter whether
+`adopt` or that deploy comes first.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _UNCONFIGURED_SECRET_RULE = "name"  # noqa: S105 a message, not a value
 """The rule by which the guard refuses a secret that is not in the guard's configuration."""
 
 
-def refused_by_guard(
+def request_refused_by_guard(
     secret: DesiredSecret, request: OperatorRequest, notes: Iterable[Annotate], context: Context
 ) -> OperatorRequest | None:
     """Return an ``adopt`` request marked as refused, if the guard has refused one of its writes."""

@@ -15,7 +15,7 @@ from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import SwarmView
 
 
-def stack_label(docker_secret: DockerSecret) -> frozenset[str]:
+def stack_labels_to_drop(docker_secret: DockerSecret) -> frozenset[str]:
     """Return the name of the stack label as a set to drop; empty if the Docker secret lacks it."""
     return frozenset({STACK_LABEL}).intersection(docker_secret.labels)
 

@@ -363,7 +363,7 @@ def _target_for_current_version(
     if copies and higher:
         return replace(target, outlived=higher)  # Vault was restored, and written to since
     if copies and needs_recreating(copies[0], secret, swarm):
-        return _with_replacement(target, copies[0], instance, swarm, memory)
+        return _with_removed_version_recreated(target, copies[0], instance, swarm, memory)
     if copies and not _is_resync_due(secret, copies, swarm):
         return target  # the usual case: the current version is mirrored
     if not copies and swarm.pending_request(RequestCommand.ADOPT, secret.name):
@@ -390,7 +390,7 @@ def _with_creation(
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
         if copies:
-            creation = _as_resync(creation, remade, _former_copy(target, copies, swarm), swarm)
+            creation = _as_resync(creation, remade, _copy_to_compare(target, copies, swarm), swarm)
         pending = swarm.wishes.get(target.secret.name)
         if rollback := rollback_excluding_write(current, target.mirrors, pending):
             creation = replace(creation, labels={**creation.labels, **quarantine_labels(rollback)})
@@ -437,7 +437,7 @@ def _files_services_need(
             yield from wanted - {ref.file for ref in listed.references_to([version.id])}
 
 
-def _with_replacement(
+def _with_removed_version_recreated(
     target: SecretTarget, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
     """Return the target with the action that recreates the removed current version, or a hold."""
@@ -578,7 +578,7 @@ def _as_resync(
     )
 
 
-def _former_copy(
+def _copy_to_compare(
     target: SecretTarget, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
     """Return the existing copy of a version that ``resync`` compares the new bytes with.

@@ -31,7 +31,7 @@ class Command:
     secrets: tuple[str, ...] = field(default=(), kw_only=True)
 
     @property
-    def form(self) -> str:
+    def name_with_flag(self) -> str:
         """The command's name and flag, spelled as in ``Condition.futile_commands``."""
         return f"{self.name} --{self.flag}" if self.flag else self.name
 

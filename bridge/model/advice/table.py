@@ -42,7 +42,7 @@ _TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=Tr
 _SEE_TASKS = Step("read the tasks' errors", _TASKS)
 _CORRECT = Step("write a corrected value", Write(corrects=True))
 _NEW_VERSION = Step("write a new version", Write())
-_NEW_LEASE = Step("write another version", Write(), needs=SourceTrait.PIPELINE)
+_WRITE_NEW_PIPELINE_LEASE = Step("write another version", Write(), needs=SourceTrait.PIPELINE)
 _TEMPLATE = Step("correct the template", needs=SourceTrait.ISSUED)
 _JSON = Step("change the format", Setting("format", "json"))
 RETRY = Step("retry", Command("retry"), when="the value is right and the cause is fixed")
@@ -53,7 +53,7 @@ _RENDER = Step(
 )
 GIVE_ALIAS = Step("give the secret an alias", ALIAS)
 # Another key would rename the file in each container that has no `target` for it.
-NAME_ALIAS = Step(
+USE_ALIAS_IN_STACK_FILE = Step(
     "let the stack's file name the alias, with `name:` below its present key", then=True
 )
 UNMAP_REPLACED_SECRET = Step(
@@ -68,7 +68,7 @@ RESUME_ALL = Step("resume all secrets", Command("resume", for_all=True), when="t
 CORRECT_PATH = Step("correct the path in the configuration")
 RENDER_NEXT_RUN = replace(_RENDER, text="deploy its next run with the names that this prints")
 STOP_DEPLOYS = (Step("stop the deploys for one rollout, which begins after `rollout.timeout`"),)
-USE_CURRENT_NAMES = (GIVE_ALIAS, NAME_ALIAS, _RENDER)
+USE_CURRENT_NAMES = (GIVE_ALIAS, USE_ALIAS_IN_STACK_FILE, _RENDER)
 
 
 def steps_to_fix_service_first(name: str) -> Steps:
@@ -226,7 +226,7 @@ _STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
         ),
     ),
     Reason.LEASE_VANISHED: (
-        _NEW_LEASE,
+        _WRITE_NEW_PIPELINE_LEASE,
         _vault_admin_step(
             f"find out who revoked the lease; {_AFTER_RESTORE}",
             needs=SourceTrait.PIPELINE,
@@ -246,7 +246,7 @@ _STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
         replace(ROTATE, then=True),
     ),
     Reason.RENEWAL_FAILED: (
-        _NEW_LEASE,
+        _WRITE_NEW_PIPELINE_LEASE,
         _vault_admin_step("find out who deleted the role", needs=SourceTrait.PIPELINE, then=True),
         _vault_admin_step(
             "find out who deleted the role, or what the message names; the bridge replaces the"
@@ -260,7 +260,7 @@ _STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
             needs=SourceTrait.PIPELINE,
             page="how-to/hold-leases-of-a-pipeline.md",
         ),
-        replace(_NEW_LEASE, then=True),
+        replace(_WRITE_NEW_PIPELINE_LEASE, then=True),
         Step("find out who wrote the labels", needs=SourceTrait.ISSUED),
         replace(ROTATE, then=True),
     ),
@@ -353,7 +353,7 @@ _STEPS_FOR_SERVICE_OWNERS: Mapping[Reason, Steps] = {
     ),
     Reason.DRIFTED: (
         replace(GIVE_ALIAS, when="deploys of a stack do that"),
-        NAME_ALIAS,
+        USE_ALIAS_IN_STACK_FILE,
         Step("stop the other tool"),
         Step("retry, to move the service back", Command("retry"), then=True),
         Step("write a newer version", Write(), when="this one must not be used"),
@@ -391,9 +391,9 @@ _STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
         Step("make the changes once", _bridge_command("sync")),
         Step("start a bridge", _bridge_command("run")),
     ),
-    Reason.CREDENTIAL_ENDED: (_NEW_LEASE, ROTATE),
+    Reason.CREDENTIAL_ENDED: (_WRITE_NEW_PIPELINE_LEASE, ROTATE),
     Reason.LEASE_ENDING: (
-        _NEW_LEASE,
+        _WRITE_NEW_PIPELINE_LEASE,
         Step("see why the service is not updated", _TASKS),
     ),
     Reason.FORCED_BY_EXPIRY: (Step("raise `lease.rotate_before` until it spans a window"),),
@@ -454,7 +454,7 @@ _STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
         ROTATE,
     ),
     Reason.HAND_MADE_IN_USE: (
-        NAME_ALIAS,
+        USE_ALIAS_IN_STACK_FILE,
         Step("let the bridge take it over", Command("adopt")),
         Step("list the service in the secret's `services`"),
     ),

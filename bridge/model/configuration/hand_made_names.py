@@ -58,7 +58,7 @@ def match_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
     return None
 
 
-def name_patterns(secret: DesiredSecret) -> list[str]:
+def wildcard_adopt_names(secret: DesiredSecret) -> list[str]:
     """Return a secret's ``adopt_names`` that have wildcards, and so cannot be looked up by name."""
     if not (secret.adopt_names or secret.file_adopt_names):
         return []

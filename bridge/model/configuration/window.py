@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _SHORT_DAYS = tuple(day[:3] for day in _DAYS)
-_MIDNIGHT = 24 * 60
+_MINUTES_PER_DAY = 24 * 60
 _WEEK = 7 * 24 * 3600
 _YEAR = 54 * _WEEK
 _WINDOW_PATTERN = re.compile(r"(?:(\S+)\s+)?(\d{1,2}):(\d\d)-(\d{1,2}):(\d\d)")
@@ -55,7 +55,9 @@ class Window:
             raise ValueError(
                 f"there is no time zone {zone}; one is named `Europe/Berlin`"
             ) from None
-        return cls(_days(match[1] or "Mon-Sun"), opens % _MIDNIGHT, closes % _MIDNIGHT, zone)
+        return cls(
+            _days(match[1] or "Mon-Sun"), opens % _MINUTES_PER_DAY, closes % _MINUTES_PER_DAY, zone
+        )
 
     def is_open(self, now: float) -> bool:
         """Return whether the window is open at ``now``, in seconds since the epoch."""
@@ -92,7 +94,9 @@ class Window:
     def _spans(self, local: datetime, days_ahead: int) -> Iterator[tuple[datetime, datetime]]:
         """Yield the window's local opening and closing times, from the day before ``local`` on."""
         midnight = local.replace(hour=0, minute=0, second=0, microsecond=0)
-        length = timedelta(minutes=(self.closes - self.opens) % _MIDNIGHT or _MIDNIGHT)
+        length = timedelta(
+            minutes=(self.closes - self.opens) % _MINUTES_PER_DAY or _MINUTES_PER_DAY
+        )
         for offset in range(-1, days_ahead + 1):
             if (local.weekday() + offset) % 7 in self.days:
                 start = midnight + timedelta(days=offset, minutes=self.opens)
@@ -166,7 +170,7 @@ def _plain_separator(match: re.Match[str]) -> str:
 
 def _minutes(hours: str, minutes: str) -> int:
     total = int(hours) * 60 + int(minutes)
-    if total > _MIDNIGHT or int(minutes) > 59:  # noqa: PLR2004 - minutes of an hour
+    if total > _MINUTES_PER_DAY or int(minutes) > 59:  # noqa: PLR2004 - minutes of an hour
         raise ValueError(f"{hours}:{minutes} is not a time of day")
     return total
 

@@ -84,7 +84,7 @@ def describe_flaws(flaws: Iterable[Flaw]) -> str:
     return "; ".join(texts[:_MAX_FLAWS_LISTED])
 
 
-def warning_of(flaws: Iterable[Flaw]) -> str | None:
+def flaw_warning(flaws: Iterable[Flaw]) -> str | None:
     """Return a warning about the flaws of a version that is used anyway; None if none is needed.
 
     An empty field is common, and causes no warning.

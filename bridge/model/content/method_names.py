@@ -11,7 +11,7 @@ from jinja2.visitor import NodeTransformer
 DICT_METHODS = frozenset(name for name in dir(dict) if not name.startswith("_"))
 
 
-def prefer_fields(tree: nodes.Template) -> None:
+def prefer_fields_to_dict_methods(tree: nodes.Template) -> None:
     """Rewrite each ``x.values`` that is never called to ``x["values"]``."""
     callees: list[nodes.Node] = [call.node for call in tree.find_all(nodes.Call)]
     called_names = {callee.name for callee in callees if isinstance(callee, nodes.Name)}

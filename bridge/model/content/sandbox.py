@@ -20,7 +20,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from bridge.model.content import costs
 from bridge.model.content.costs import STEP_COST, OverBudget, size_of
-from bridge.model.content.method_names import DICT_METHODS, prefer_fields
+from bridge.model.content.method_names import DICT_METHODS, prefer_fields_to_dict_methods
 
 MAX_STEPS = 1_000_000
 
@@ -160,7 +160,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
     ) -> nodes.Template:
         """Parse a template so that ``fields.values`` means a field, and not the dict's method."""
         tree = super().parse(source, name, filename)
-        prefer_fields(tree)
+        prefer_fields_to_dict_methods(tree)
         tree.set_environment(self)
         return tree
 

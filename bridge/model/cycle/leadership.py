@@ -50,10 +50,10 @@ def task_has_finished(tasks: Iterable[Mapping[str, Any]], container: str) -> boo
     stale answer from a manager can therefore miss an exit but never invent one. ``rejected`` and
     ``orphaned`` do not count, because managers also set them without knowing.
     """
-    return bool(container) and any(_finished_in(task, container) for task in tasks)
+    return bool(container) and any(_has_finished_in_container(task, container) for task in tasks)
 
 
-def _finished_in(task: Mapping[str, Any], container: str) -> bool:
+def _has_finished_in_container(task: Mapping[str, Any], container: str) -> bool:
     """Return whether a task ran in the container and has finished; False if it is malformed."""
     try:
         status = task["Status"]

@@ -72,7 +72,7 @@ class SecretChange:
         """
         return self.record.back or self.record.repairs or self.record.unhealthy
 
-    def moved_failing_service_since(self, failed_at: float) -> bool:
+    def began_on_failing_service_since(self, failed_at: float) -> bool:
         """Return whether this rollout began on a failing service, at ``failed_at`` or later.
 
         A rollback does not count.

@@ -43,7 +43,7 @@ class Finding:
     unreachable: str | None = field(default=None, kw_only=True, compare=False)
 
     def __post_init__(self) -> None:
-        if isinstance(self.message, _WithRules):
+        if isinstance(self.message, _MessageWithRules):
             object.__setattr__(self, "missing", self.message.rules)
             object.__setattr__(self, "message", str(self.message))
 
@@ -54,7 +54,7 @@ class Finding:
         return {**document, "file": file, "line": line}
 
 
-class _WithRules(str):
+class _MessageWithRules(str):
     """A message that lists missing policy rules, and also holds them in ``rules``.
 
     The rules are kept when a text is put in front with ``+``.
@@ -63,12 +63,12 @@ class _WithRules(str):
     __slots__ = ("rules",)
     rules: tuple[Rule, ...]
 
-    def __radd__(self, start: str) -> _WithRules:
+    def __radd__(self, start: str) -> _MessageWithRules:
         return _with_rules(f"{start}{self}", self.rules)
 
 
-def _with_rules(text: str, rules: tuple[Rule, ...]) -> _WithRules:
-    message = _WithRules(text)
+def _with_rules(text: str, rules: tuple[Rule, ...]) -> _MessageWithRules:
+    message = _MessageWithRules(text)
     message.rules = rules
     return message
 

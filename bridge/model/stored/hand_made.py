@@ -12,12 +12,12 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import HAND_MADE
 
 
-def write_names(docker_names: Iterable[str]) -> str:
+def write_hand_made_names(docker_names: Iterable[str]) -> str:
     """Return the label's value. Docker allows no comma in a name."""
     return ",".join(sorted(docker_names))
 
 
-def listed_names(version: SecretVersion) -> list[str]:
+def hand_made_names_in(version: SecretVersion) -> list[str]:
     """Return the names of the hand-made Docker secrets in a version's label ``hand_made``."""
     text = version.read_from.labels.get(HAND_MADE) if version.read_from else None
     return text.split(",") if text else []

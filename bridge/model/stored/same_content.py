@@ -60,7 +60,7 @@ def _keeps_all_files(newest: SecretVersion, version: SecretVersion) -> bool:
     return all_unchanged and files.keys() == newest.files.keys()
 
 
-def with_other_content(
+def versions_with_other_bytes(
     newest: SecretVersion, older: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
     """Return the older versions whose bytes differ from the newest version's.

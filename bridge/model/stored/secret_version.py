@@ -473,7 +473,7 @@ class SecretVersion:
         record = self.records.get(service_id)
         return record.baseline_ids if record else None
 
-    def only_undid_drift(self, service_id: str) -> bool:
+    def only_undid_manual_change(self, service_id: str) -> bool:
         """Return whether a service's latest rollout to this version only undid a manual change."""
         record = self.records.get(service_id)
         return record is not None and record.repairs

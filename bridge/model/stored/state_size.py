@@ -14,7 +14,7 @@ from bridge.model.versions.labels import COPY, PREFIX, REFUSED, REFUSED_WRITE
 MAX_REASON_LENGTH = 1000
 """The maximum length of an operator's reason, in characters."""
 
-MAX_FOR_DIAGNOSES, MAX_FOR_REQUESTS, MAX_BYTES = 1_000_000, 1_300_000, 1_500_000
+MAX_BYTES_FOR_REFUSALS, MAX_BYTES_FOR_REQUESTS, MAX_BYTES = 1_000_000, 1_300_000, 1_500_000
 """The sizes of the state config, in bytes, up to which each kind of label is accepted.
 
 The first is for refusals and label copies, the second for requests, and the last for pauses.
@@ -43,7 +43,7 @@ def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> di
         StateFull: The write would exceed the limit for its kind of label, and cannot be reduced.
     """
     size = _total_size(wanted)
-    if size <= MAX_FOR_DIAGNOSES or size <= _total_size(before):
+    if size <= MAX_BYTES_FOR_REFUSALS or size <= _total_size(before):
         return wanted
     changed = [key for key, value in wanted.items() if before.get(key) != value]
     if any(key.startswith(_URGENT) for key in changed):
@@ -52,8 +52,8 @@ def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> di
         return _reduced(wanted, MAX_BYTES, _space_saving_edits(wanted))
     if all(key.startswith((REFUSED_WRITE, COPY)) for key in changed):
         # Store as many refusals and copies as fit. The bridge offers the rest again.
-        return _reduced(wanted, MAX_FOR_DIAGNOSES, ((key, None) for key in reversed(changed)))
-    limit = MAX_FOR_DIAGNOSES if changed[0].startswith(REFUSED) else MAX_FOR_REQUESTS
+        return _reduced(wanted, MAX_BYTES_FOR_REFUSALS, ((key, None) for key in reversed(changed)))
+    limit = MAX_BYTES_FOR_REFUSALS if changed[0].startswith(REFUSED) else MAX_BYTES_FOR_REQUESTS
     if size > limit:
         raise StateFull(
             f"the state config would have {size:,} bytes, and the limit is {limit:,}",
@@ -81,11 +81,11 @@ def _reduced(
 def _space_saving_edits(labels: Mapping[str, str]) -> Iterator[tuple[str, str | None]]:
     """Yield edits that save space, least harmful first. No edit cancels a pause or a request."""
     own = sorted((key for key in labels if key.startswith(PREFIX)), key=lambda k: -len(labels[k]))
-    diagnoses = (REFUSED_WRITE, REFUSED, COPY)  # the bridge can derive these again
-    yield from ((key, None) for key in own if key.startswith(diagnoses))
+    derivable = (REFUSED_WRITE, REFUSED, COPY)  # the bridge can derive these again
+    yield from ((key, None) for key in own if key.startswith(derivable))
     for limit in (MAX_REASON_LENGTH, 40):
         yield from (
-            (k, _with_short_reason(labels[k], limit)) for k in own if not k.startswith(diagnoses)
+            (k, _with_short_reason(labels[k], limit)) for k in own if not k.startswith(derivable)
         )
 
 

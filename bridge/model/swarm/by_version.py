@@ -31,22 +31,22 @@ from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
 
-_NOT_PLAIN = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
+_LABELS_THAT_NEED_MAPPING = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
 
 def with_version_ids(view: SwarmView) -> SwarmView:
     """Return the view with each Docker secret id in specs and tasks replaced by its version id."""
-    if all(secret.labels.keys().isdisjoint(_NOT_PLAIN) for secret in view.secrets):
+    if all(secret.labels.keys().isdisjoint(_LABELS_THAT_NEED_MAPPING) for secret in view.secrets):
         return view
-    owners = _VersionResolver(view)
-    standing_in = frozenset(owners.substitute_ids())
+    resolver = _VersionResolver(view)
+    standing_in = frozenset(resolver.substitute_ids())
     return replace(
         view,
-        services=tuple(map(owners.service, view.services)),
-        tasks=tuple(map(owners.task, view.tasks)),
-        standing_in=owners.versions_of(standing_in),
+        services=tuple(map(resolver.service, view.services)),
+        tasks=tuple(map(resolver.task, view.tasks)),
+        standing_in=resolver.versions_of(standing_in),
         standing_in_files=standing_in,
-        needed_files=_named_files(view),
+        needed_files=_referenced_docker_ids(view),
     )
 
 
@@ -65,7 +65,7 @@ def with_adopted_aliases(view: SwarmView) -> SwarmView:
     return replace(view, services=tuple(services))
 
 
-def _named_files(view: SwarmView) -> frozenset[str]:
+def _referenced_docker_ids(view: SwarmView) -> frozenset[str]:
     named = set(view.used_ids)
     for service in view.services:
         named.update(service.previous or ())
@@ -171,13 +171,13 @@ class _VersionResolver:
                 for docker_id in held & self._secret_of.keys()
             )
             for secret, ids in by_secret.items():
-                newest = self._skipped_to(service_id, secret, ids)
+                newest = self._newest_equivalent_version(service_id, secret, ids)
                 version_ids |= {
                     docker_id: newest.id if newest else self._own_id(docker_id) for docker_id in ids
                 }
         return self._cache[service_id, held]
 
-    def _skipped_to(
+    def _newest_equivalent_version(
         self, service_id: str, secret: tuple[str, str], ids: Sequence[str]
     ) -> SecretVersion | None:
         """Return the newest version that a service counts as having through these Docker secrets.

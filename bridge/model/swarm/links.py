@@ -22,9 +22,9 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple, TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import name_patterns
+from bridge.model.configuration.hand_made_names import wildcard_adopt_names
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
-from bridge.model.stored.hand_made import listed_names
+from bridge.model.stored.hand_made import hand_made_names_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
@@ -202,7 +202,9 @@ class LinkIndex:
 
     def _reindex_patterns(self, secrets: Iterable[DesiredSecret]) -> set[Key]:
         """Index again the Docker secrets that a new or removed ``adopt_names`` pattern matches."""
-        patterns = frozenset(pattern for secret in secrets for pattern in name_patterns(secret))
+        patterns = frozenset(
+            pattern for secret in secrets for pattern in wildcard_adopt_names(secret)
+        )
         differing, self._patterns = patterns ^ self._patterns, patterns
         changed: set[Key] = set()
         for secret in self._swarm.secrets if differing else ():
@@ -258,7 +260,7 @@ class LinkIndex:
                 All secrets of one Vault path have the same answer, and finding it takes a visit to
                 each.
         """
-        if not self._concerns_a_bridge(secret):
+        if not self._is_linked_to_managed(secret):
             return {secret}  # all services may share a certificate that no bridge manages
         if at_rest is None or secret in linking:
             return set()
@@ -293,7 +295,7 @@ class LinkIndex:
         """Return the group of all objects."""
         return LinkedObjects(frozenset(self._holders))
 
-    def _concerns_a_bridge(self, secret_id: Key) -> bool:
+    def _is_linked_to_managed(self, secret_id: Key) -> bool:
         """Return whether a Docker secret is managed, or a managed object shares one of its keys.
 
         The Docker secret may have been removed.
@@ -310,7 +312,7 @@ class LinkIndex:
         former = self._nodes.pop(own_key, None)
         if former:
             changed.update(former.keys, former.services)
-            changed.update(filter(self._concerns_a_bridge, _dropped_secret_ids(former, node)))
+            changed.update(filter(self._is_linked_to_managed, _dropped_secret_ids(former, node)))
             for key in former.links:
                 holders = self._holders[key]
                 holders.remove(former)
@@ -366,7 +368,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
         yield from record.baseline_ids
         yield from (reference["SecretID"] for reference in record.before)
     # These keys link its hand-made Docker secrets even after the secret leaves the configuration.
-    yield from map(docker_name_key, listed_names(version))
+    yield from map(docker_name_key, hand_made_names_in(version))
     if version.adopted or version.file:
         yield from _keys_of_name(version.secret)
     for deploy in version.deploys.values():
@@ -385,6 +387,6 @@ def _configured_node(secret: DesiredSecret) -> _Node:
     keys: list[Key] = [secret_key(secret.name), secret.source]
     for name in (secret.name, *secret.hand_made_base_names):
         keys += _keys_of_name(name)
-    keys += ((_PATTERN, pattern) for pattern in name_patterns(secret))
+    keys += ((_PATTERN, pattern) for pattern in wildcard_adopt_names(secret))
     services = dict.fromkeys(service_key(mapping.service) for mapping in secret.services)
     return _Node(tuple(dict.fromkeys(keys)), is_managed=True, services=tuple(services))

@@ -45,7 +45,7 @@ _LONGER_THAN_CRASH_LOOP = 60.0
 """A lifetime in seconds that no task of a crash loop reaches."""
 
 
-def may_be_rebooted(task: Task) -> bool:
+def may_be_lost_in_reboot(task: Task) -> bool:
     """Return whether a task failed with exit code 255, as tasks do that were lost in a reboot."""
     return task.error == _LOST_CONTAINER
 
@@ -56,7 +56,7 @@ def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
     Args:
         tasks: All tasks of the swarm.
     """
-    candidates = [task for task in tasks if may_be_rebooted(task)]
+    candidates = [task for task in tasks if may_be_lost_in_reboot(task)]
     if not candidates:
         return frozenset()
     slots = slots_with(candidates, tasks)
@@ -65,11 +65,13 @@ def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
     for task in tasks:
         by_node[task.node].append(task)
     return frozenset(
-        task.id for task in candidates if _was_rebooted(task, successors, by_node[task.node])
+        task.id for task in candidates if _was_lost_in_reboot(task, successors, by_node[task.node])
     )
 
 
-def _was_rebooted(task: Task, successors: Mapping[str, Task], neighbours: Sequence[Task]) -> bool:
+def _was_lost_in_reboot(
+    task: Task, successors: Mapping[str, Task], neighbours: Sequence[Task]
+) -> bool:
     """Return whether there is a sign of a reboot; ``neighbours`` are the tasks of its node."""
     # ``seen`` is by the node's clock, which may be wrong, and a reconnect moves ``written`` on.
     ended_at = min(task.seen, task.written)
@@ -108,7 +110,7 @@ def _was_lost_together(other: Task, task: Task) -> bool:
     """
     if other.secret_ids == task.secret_ids:
         return False
-    if may_be_rebooted(other):
+    if may_be_lost_in_reboot(other):
         tolerance = _LOSS_NOTICED_WITHIN
     elif other.state == "shutdown" and other.exit_code == _LOST_CODE:
         tolerance = _STOPPED_WITHIN  # an update was stopping it, so it has no error

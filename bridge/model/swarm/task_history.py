@@ -399,7 +399,7 @@ class TaskHistory:
     def _is_restart(self, task: Task) -> bool:
         return task.created > self.service.written + _CREATED_WITHIN
 
-    def is_missing_task_on_its_way(self) -> bool:
+    def is_missing_task_starting(self) -> bool:
         """Return whether a task of the present spec is starting, as after a rollback.
 
         The result is False if the latest finished task of that spec exited or failed by itself,
@@ -449,9 +449,9 @@ class TaskHistory:
         if any(task.running and not task.lost for task in self.tasks):
             return False
         has_failed = any(slot.has_unrecovered_failure(self.steady_after) for slot in self.slots)
-        return has_failed or self.has_swarm_given_up() or self._had_swarm_given_up()
+        return has_failed or self.has_swarm_given_up() or self._was_restarted_only_by_update()
 
-    def _had_swarm_given_up(self) -> bool:
+    def _was_restarted_only_by_update(self) -> bool:
         """Return whether a server exited with 0, and Swarm did not replace the task by itself.
 
         The sign is that the slot's live task was created only later, as by an update.

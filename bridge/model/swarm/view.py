@@ -16,7 +16,7 @@ from bridge.model.configuration.hand_made_names import (
     belongs_to_other_entry,
     entries_by_exact_name,
     match_name,
-    name_patterns,
+    wildcard_adopt_names,
 )
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.audit_head import AuditHead
@@ -511,7 +511,9 @@ class SwarmView:
         if not by_name:
             return ()
         # All names need checking only if the secret has a name pattern.
-        names = by_name if name_patterns(secret) else (secret.name, *secret.hand_made_base_names)
+        names = (
+            by_name if wildcard_adopt_names(secret) else (secret.name, *secret.hand_made_base_names)
+        )
         candidates = self.hand_made_named(names)
         return tuple(each for each in candidates if match_name(secret, each.name))
 

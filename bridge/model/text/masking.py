@@ -56,12 +56,12 @@ def mask_engine_text(text: str) -> str:
     if start := _ENGINE_QUOTES.search(text):
         before = text[: start.start()]
         unclosed = before.count("(") - before.count(")")
-        text = before + _description(start, text[start.start() :]) + ")" * unclosed
+        text = before + _masked_engine_error(start, text[start.start() :]) + ")" * unclosed
     text = _MOUNT_OPTIONS.sub(rf"\1{MASK}", text)
     return _URL_PASSWORD.sub(rf"\1{MASK}@", text)
 
 
-def _description(start: re.Match[str], error: str) -> str:
+def _masked_engine_error(start: re.Match[str], error: str) -> str:
     if start["other"]:
         return f"{start['other']} (masked)"
     details = f"({_template_error(error)}; the rest is masked, since it quotes content)"

@@ -45,20 +45,20 @@ def overlaps(steps: Iterable[LiveVersions]) -> Iterator[Overlap]:
 
     The rollout of a still newer version ends one period and starts the next.
     """
-    window: Overlap | None = None
+    overlap: Overlap | None = None
     versions = set[int]()
     for step in steps:
         if len(step.versions) > 1:
-            if window and step.rolled_out is not None and step.rolled_out > max(versions):
-                yield replace(window, end=step.at)
-                window, versions = None, set()
+            if overlap and step.rolled_out is not None and step.rolled_out > max(versions):
+                yield replace(overlap, end=step.at)
+                overlap, versions = None, set()
             versions |= step.versions
-            window = window or Overlap(rotation=step.rotation, begin=step.began or step.at)
-        elif window:
-            yield replace(window, end=step.at, left=frozenset(versions - step.versions))
-            window, versions = None, set()
-    if window:
-        yield window
+            overlap = overlap or Overlap(rotation=step.rotation, begin=step.began or step.at)
+        elif overlap:
+            yield replace(overlap, end=step.at, left=frozenset(versions - step.versions))
+            overlap, versions = None, set()
+    if overlap:
+        yield overlap
 
 
 # Former names, which are released.

@@ -45,7 +45,7 @@ from bridge.model.swarm.finished_tasks import (
 )
 from bridge.model.swarm.health_check import probe_interval, start_period, time_to_fail
 from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
+from bridge.model.swarm.reboots import may_be_lost_in_reboot, rebooted_ids
 from bridge.model.swarm.service import (
     CRONJOB_LABEL,
     STACK_LABEL,
@@ -239,7 +239,7 @@ def _refresh_services(
         return None
     tasks = [_task(raw, observation.down, observation.known) for raw in raw_tasks]
     judged = _lost_containers(observation.view, ids)
-    if any(may_be_rebooted(task) and task.id not in judged for task in tasks):
+    if any(may_be_lost_in_reboot(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
     tasks = _with_reboots(tasks, {task.id for task in judged.values() if task.rebooted})
     tasks = _with_paused_nodes(with_finish_times_corrected(tasks), observation.view.all_nodes)
@@ -252,7 +252,7 @@ def _refresh_services(
 def _lost_containers(view: SwarmView, service_ids: Iterable[str]) -> dict[str, Task]:
     """Return the tasks of some services that may have ended with their machine, by id."""
     tasks = (task for id_ in service_ids for task in view.tasks_by_service.get(id_, ()))
-    return {task.id: task for task in tasks if may_be_rebooted(task)}
+    return {task.id: task for task in tasks if may_be_lost_in_reboot(task)}
 
 
 def _refresh_secrets(

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reasons import NEEDS_NOBODY, VAULT_UNAVAILABLE, Reason, ReasonFamily
+from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, Reason, ReasonFamily
 from bridge.model.reporting.vitals import (
     health_status,
     is_first_read_pending,
@@ -24,7 +24,7 @@ from bridge.report.vault_status.requests import requests_status
 UNAVAILABLE = 503
 
 _CAUSED_BY_SERVICE = {reason for reason in Reason if reason.family == ReasonFamily.NOT_GIVEN}
-HARMLESS_HOLD_REASONS = NEEDS_NOBODY | VAULT_UNAVAILABLE | _CAUSED_BY_SERVICE
+HARMLESS_HOLD_REASONS = NO_ALERT_REASONS | VAULT_UNAVAILABLE | _CAUSED_BY_SERVICE
 """The reasons for a hold with which ``/readyz`` still reports the bridge as ready.
 
 A service may be deployed only after its secrets exist, and the deployment may wait for a ready

@@ -259,14 +259,14 @@ def _notify_recoveries(
         return [], state
     resolved = {subject: since for subject, since in state.over.items() if subject not in causes}
     notified = frozenset(problem for problem in state.told if problem.place not in causes)
-    unresolved = _unresolved(receiver, replace(state, told=notified))
+    unresolved = _subjects_with_open_incident(receiver, replace(state, told=notified))
     state = replace(state, over=resolved, told=notified, partly_recovered=bool(unresolved))
     if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
         return [], state
     return [recovery_message(causes, facts.at, facts.instance, unresolved)], state
 
 
-def _unresolved(receiver: Receiver, state: ReceiverState) -> set[ProblemSubject]:
+def _subjects_with_open_incident(receiver: Receiver, state: ReceiverState) -> set[ProblemSubject]:
     """Return the secrets and services for which the receiver's incident must stay open.
 
     Their problem is reported already, is about to be reported, or was inherited from the previous

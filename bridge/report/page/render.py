@@ -18,7 +18,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
-from bridge.report.page.states import needs_lookup, plain_reason, plain_state
+from bridge.report.page.states import has_no_plain_phrase, plain_reason, plain_state
 from bridge.report.page.times import (
     ago,
     exact_time,
@@ -103,7 +103,7 @@ def _template() -> Template:
         "data_url": _for_data_url,
         "exact": exact_time,
         "iso": timestamp,
-        "needs_lookup": needs_lookup,
+        "needs_lookup": has_no_plain_phrase,
         "other_limits": other_limits,
         "plain": translate_engine_phrases,
         "plain_reason": plain_reason,

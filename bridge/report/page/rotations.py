@@ -36,7 +36,7 @@ def rotations_of(
         in_use: Ids of the Docker secrets that tasks have.
     """
     versions = without_adoption_marks(versions)
-    steps = _steps(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
+    steps = _live_version_changes(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
     overlap = {window.rotation: Span(window.begin, window.end) for window in overlaps(steps)}
     return tuple(
         _rotation(version, overlap.get(version.id), _written_by(version.identity, paths))
@@ -44,7 +44,9 @@ def rotations_of(
     )
 
 
-def _steps(versions: Sequence[SecretVersion], in_use: Collection[str]) -> Iterator[LiveVersions]:
+def _live_version_changes(
+    versions: Sequence[SecretVersion], in_use: Collection[str]
+) -> Iterator[LiveVersions]:
     """Yield the set of versions in use, for each time at which that set changed, oldest first.
 
     Version numbers may repeat, so versions are identified by their index.

@@ -10,7 +10,7 @@ from urllib.parse import quote
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCondition
 from bridge.model.cycle.world import World
-from bridge.model.reasons import NEEDS_NOBODY, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
+from bridge.model.reasons import NO_ALERT_REASONS, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
 from bridge.model.reporting.vitals import vault_problem_message
 from bridge.model.stored.history import VersionHistory, without_adoption_marks
 from bridge.model.stored.secret_version import SecretVersion
@@ -170,7 +170,7 @@ def _attention_of(condition: Condition, context: RowContext) -> Attention:
         return Attention.MOVES
     if condition.state == State.SYNCED:
         return Attention.NEEDS if condition.overdue else Attention.CURRENT
-    waits = condition.reason in NEEDS_NOBODY or _is_shown_in_banner(condition, context)
+    waits = condition.reason in NO_ALERT_REASONS or _is_shown_in_banner(condition, context)
     return Attention.WAITS if waits and condition.state == State.HELD else Attention.NEEDS
 
 

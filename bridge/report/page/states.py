@@ -32,7 +32,7 @@ def plain_reason(reason: str) -> str:
     return _PROGRESS.get(reason, reason)
 
 
-def needs_lookup(reason: str) -> bool:
+def has_no_plain_phrase(reason: str) -> bool:
     """Return whether a reason has no plain phrase, so that the page also shows its name."""
     return reason not in _PROGRESS
 

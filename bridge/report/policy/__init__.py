@@ -4,7 +4,7 @@ from bridge.report.policy.rules import (
     LOOKUP_SELF,
     RENEW_SELF,
     all_bridge_rules,
-    creds_rules,
+    credential_issuing_rules,
     custody_hcl,
     custody_policy_name,
     lease_rules,
@@ -28,6 +28,7 @@ __all__ = [
     "RENEW_SELF",
     "all_bridge_rules",
     "commands",
+    "credential_issuing_rules",
     "creds_rules",
     "custody_hcl",
     "custody_name",
@@ -49,6 +50,7 @@ __all__ = [
 
 
 # Former names, which are released.
+creds_rules = credential_issuing_rules
 commands = setup_commands
 custody_name = custody_policy_name
 own_rules = own_token_rules

@@ -11,7 +11,7 @@ from bridge.model.configuration.settings import CUSTODY, PIPELINE, VaultSettings
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.source import Source
 from bridge.report.policy.hcl import VaultWrite, policy_text, split_into_policies
-from bridge.report.vault_status.requests import reading_rules, requester_rules
+from bridge.report.vault_status.requests import request_reader_rules, requester_rules
 from bridge.report.vault_status.rules import status_reader_rules, status_writer_rules
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import group_into_read_units
@@ -137,7 +137,7 @@ def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ..
     If only a pipeline issues credentials, the bridge does not get the right to create custody
     tokens.
     """
-    if creds_rules(desired):
+    if credential_issuing_rules(desired):
         return lease_rules(vault)
     if not any(secret.content.lease for secret in desired.secrets):
         return ()
@@ -149,7 +149,7 @@ def existing_lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
     return tuple(rule for rule in lease_rules(vault) if not rule.path.startswith(_CREATE))
 
 
-def creds_rules(desired: Desired) -> tuple[Rule, ...]:
+def credential_issuing_rules(desired: Desired) -> tuple[Rule, ...]:
     """Return the policy rules that a custody token needs to issue the configured credentials."""
     sources = dict.fromkeys(secret.source for secret in desired.secrets)
     return tuple(rule for source in sources for rule in kind_of(source).custody_rules(source))
@@ -178,10 +178,10 @@ def all_bridge_rules(
     for folder, kind in folders.items():
         rules += kind.folder_rules(folder) if folder else ()
     rules += trigger_rules(vault)
-    rules += reading_rules(desired.instance, vault)
+    rules += request_reader_rules(desired.instance, vault)
     leases = needed_lease_rules(desired, vault)
     rules += (*leases, *kept)
-    rules += () if vault.custody else creds_rules(desired)
+    rules += () if vault.custody else credential_issuing_rules(desired)
     role = token_role_rule(vault) if leases else None
     rules += (role, _TOKEN_TUNING) if role else ()
     rules += (*status_writer_rules(desired, vault), *signing_rules(vault), *own_token_rules(vault))
@@ -206,7 +206,10 @@ def policy_parts(
     if len(parts) > 1:
         # A token from before the split has only the first part. It must still keep leases alive.
         vital = {*own_token_rules(vault), *lease_rules(vault), *signing_rules(vault), *kept}
-        vital.update(creds_rules(desired), *(source_rules(s) for s in desired.sources if s.leased))
+        vital.update(
+            credential_issuing_rules(desired),
+            *(source_rules(s) for s in desired.sources if s.leased),
+        )
         parts = split_into_policies(tuple(sorted(rules, key=lambda rule: rule not in vital)))
     return _named_parts(vault.policy, parts, lambda name: _header(desired, vault, name))
 
@@ -278,7 +281,7 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
     """
     pipelines = (s.content.lease.role for s in desired.secrets if s.content.lease)
     pipeline_rules = (rule for role in pipelines for rule in kind_of(role).custody_rules(role))
-    rules = dict.fromkeys((*creds_rules(desired), *pipeline_rules))
+    rules = dict.fromkeys((*credential_issuing_rules(desired), *pipeline_rules))
     if not rules or not vault.custody:
         return ""
     head = (
@@ -326,7 +329,9 @@ def setup_commands(
         f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
         for n, name in enumerate(names, 1)
     )
-    custody = _custody_commands(vault) if vault.custody and creds_rules(desired) else ()
+    custody = (
+        _custody_commands(vault) if vault.custody and credential_issuing_rules(desired) else ()
+    )
     login = (*enable_commands(vault), login_command(desired, vault, kept))
     return *namespace_commands(vault), *first, *custody, *login
 
@@ -367,7 +372,7 @@ def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ..
     vault_writes = [
         VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in by_name.items()
     ]
-    if vault.custody and creds_rules(desired):
+    if vault.custody and credential_issuing_rules(desired):
         vault_writes.append(_token_role(vault))
     if vault.auth.secret_id:
         vault_writes.append(VaultWrite.of(f"sys/auth/{vault.auth.mount}", type=vault.auth.key))
@@ -392,7 +397,7 @@ def _login_fields(
 ) -> dict[str, str]:
     """Return the fields of the Vault role that the bridge logs in as, for any auth method."""
     # Without a custody token role, the bridge's own logins own the leases and must not expire.
-    is_periodic = bool(creds_rules(desired)) and vault.custody is None
+    is_periodic = bool(credential_issuing_rules(desired)) and vault.custody is None
     return {
         "token_policies": ",".join(policy_parts(desired, vault, kept)),
         "token_no_default_policy": "true",
@@ -407,12 +412,13 @@ def login_command(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] =
     fields = _login_fields(desired, vault, kept)
     if not vault.auth.logs_in:
         policy_flags = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
-        period = _PERIOD_WITH_LEASES if creds_rules(desired) else "24h"
+        period = _PERIOD_WITH_LEASES if credential_issuing_rules(desired) else "24h"
         return f"vault token create {policy_flags} -no-default-policy -orphan -period={period}"
     return VaultWrite.of(login_role(vault), **fields).command
 
 
 # Former names, which are released.
+creds_rules = credential_issuing_rules
 custody_name = custody_policy_name
 pipeline_name = pipeline_policy_name
 own_rules = own_token_rules

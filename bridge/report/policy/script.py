@@ -14,7 +14,7 @@ from bridge.model.configuration.settings import DEFAULT_NAME_IN_VAULT, VaultSett
 from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import InexpressiblePolicy
 from bridge.report.policy.rules import (
-    creds_rules,
+    credential_issuing_rules,
     custody_policy_name,
     enable_commands,
     login_command,
@@ -86,7 +86,7 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
         checks = (f"  check_role {encode.shell(path)} {policy}" for path, policy in roles.items())
         lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]
     lines += ["", _CHECKED]
-    if vault.custody and creds_rules(desired):
+    if vault.custody and credential_issuing_rules(desired):
         lines += ["", f"checked {token_role_command(vault)}"]
     for name, hcl in by_name.items():
         lines += ["", f"checked vault write sys/policies/acl/{name} policy=- <<'HCL'", f"{hcl}HCL"]
@@ -102,7 +102,7 @@ def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
     The arguments are one string: the role's field that lists policies, and the policy that it must
     list.
     """
-    if vault.custody and creds_rules(desired):
+    if vault.custody and credential_issuing_rules(desired):
         path = f"auth/token/roles/{vault.custody.token_role}"
         yield path, f"allowed_policies {custody_policy_name(vault)}"
     if login_role(vault):

@@ -91,7 +91,7 @@ def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> It
                 continue
             with_progress.add(message.secret.name)
         messages.append(message)
-    return _message_lines(messages, _only_the_first)
+    return _message_lines(messages, _only_first_step)
 
 
 _StepLayout = Callable[[list[str], str], list[str]]
@@ -106,7 +106,7 @@ def _one_to_a_line(sentences: list[str], _name: str) -> list[str]:
     return sentences
 
 
-def _only_the_first(sentences: list[str], name: str) -> list[str]:
+def _only_first_step(sentences: list[str], name: str) -> list[str]:
     first, *others = sentences
     if not others or not name:  # there is no `status NAME` for a hold on all secrets
         return sentences
@@ -153,7 +153,7 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
         )
         secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
         # The first step only reads the log. The later ones set the service's `kind`, so show all.
-        needs_all = layout is _only_the_first and reason == Reason.KIND_UNKNOWN
+        needs_all = layout is _only_first_step and reason == Reason.KIND_UNKNOWN
         yield from _step_lines(secrets, _one_to_a_line if needs_all else layout)
 
 

@@ -186,13 +186,13 @@ def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Termin
             text += ", value not checked"
         if change.wave:
             text += f", wave {change.wave}"
-        text += _requester_suffix(change.moves, verbose=verbose)
+        text += _mapping_origin_suffix(change.moves, verbose=verbose)
         yield TerminalRow(mark, change.name, text, style)
         if verbose:
             yield TerminalRow(" ", "", f"{change.reason}: {change.why}")
 
 
-def _requester_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
+def _mapping_origin_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
     """Return a suffix such as " (by label)", which says why a service gets its secrets.
 
     The usual case, a mapping in the configuration, is named only if ``verbose`` is set.

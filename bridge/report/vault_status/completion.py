@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from bridge.decide.services.unknown_kind import withholds_success
+from bridge.decide.services.unknown_kind import unconfirmed_blocks_wait
 from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.use import (
     has_run_on,
@@ -68,7 +68,7 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
 def _completion_is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == RequestCommand.ROLLBACK and not request.refused
-    if withholds_success(version, swarm):
+    if unconfirmed_blocks_wait(version, swarm):
         return True  # some service's tasks have only exited with 0, which proves nothing
     if must_delay_success(version, swarm, swarm.as_of):
         return True  # tasks may be crashing, which another secret's rollout can hide

@@ -33,7 +33,7 @@ def values_freed_by(
         ]
     else:
         recorded = []
-        further = _retired_last(complete, good)
+        further = _last_retired_versions(complete, good)
     entries = (*recorded, *(version.as_replaced_entry(complete.identity) for version in further))
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
@@ -42,7 +42,9 @@ def values_freed_by(
     return tuple(dict.fromkeys(freed))
 
 
-def _retired_last(complete: SecretVersion, good: Sequence[SecretVersion]) -> list[SecretVersion]:
+def _last_retired_versions(
+    complete: SecretVersion, good: Sequence[SecretVersion]
+) -> list[SecretVersion]:
     """Return the last good version, and those that were declared unused together with it."""
     if not good:
         return []

@@ -125,7 +125,7 @@ def unreadable_listing(name: str, verdict: WaitVerdict) -> InstanceListing:
     return InstanceListing(name=name, state=state, message=verdict.message, to_do=verdict.to_do)
 
 
-def only_overdue(listing: InstanceListing) -> InstanceListing:
+def with_only_overdue_rows(listing: InstanceListing) -> InstanceListing:
     """Return the listing with only the secrets that are overdue, or may be.
 
     If the instance is absent or unconfirmed, only the secrets that are known to be overdue stay.
@@ -164,6 +164,7 @@ def row_exit_code(row: SecretRow) -> Exit:
 
 
 # Former names, which are released.
+only_overdue = with_only_overdue_rows
 Listing = InstanceListing
 from_pages = listing_from_pages
 from_documents = listing_from_documents

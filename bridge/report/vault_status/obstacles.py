@@ -163,7 +163,7 @@ def former_version_obstacles(
         names = _service_names(failures, swarm)
         until = timestamp(max(task.seen for task in failures) + RECENT_FAILURE_SECONDS)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
-    users = _other_users(former, swarm)
+    users = _other_secrets_versions_in_use(former, swarm)
     # Another instance has a configuration of its own.
     foreign = {version.secret for version in users if version.instance != complete.instance}
     yield from _other_secret_obstacles(
@@ -245,7 +245,9 @@ def hand_made_alias_obstacle(names: Sequence[str], condition: Condition) -> Obst
     return Obstacle(text, format_steps(steps, condition.name), holds=True, steps=steps)
 
 
-def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
+def _other_secrets_versions_in_use(
+    former: Sequence[SecretVersion], swarm: SwarmView
+) -> list[SecretVersion]:
     """Return the versions of other secrets that are in use and mirror the same former value."""
     shared = {
         version.identity

@@ -146,7 +146,7 @@ class StatusDocumentBuilder:
         else:
             desired = resolve(configured, world).desired
 
-        causes, holds = _causes(plan), _holds_of_rotations(plan)
+        causes, holds = _reasons_not_mirrored(plan), _holds_of_rotations(plan)
         pending = secrets_with_pending_step(plan)
         names: list[str] = []
         if latest:
@@ -224,7 +224,7 @@ def _entries(
     """Build the entry of each secret that is configured or still has versions, by secret name."""
     inbox = advice.RequestPath(requests, desired.instance, world.swarm.pauses) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
-    causes, holds = _causes(plan), _holds_of_rotations(plan)
+    causes, holds = _reasons_not_mirrored(plan), _holds_of_rotations(plan)
     pending = secrets_with_pending_step(plan)
     entries = {}
     for condition in conditions:
@@ -296,7 +296,7 @@ def _holds_of_rotations(plan: Plan) -> dict[str, tuple[Hold, ...]]:
     return grouped((hold.secret, hold) for hold in lasting)
 
 
-def _causes(plan: Plan) -> dict[str, Reason]:
+def _reasons_not_mirrored(plan: Plan) -> dict[str, Reason]:
     """Return for each secret why its current version is not mirrored yet.
 
     The secret's condition may not say so, because it shows an earlier failure instead.
@@ -381,7 +381,7 @@ class _SecretInCycle:
 
     def status(self, plan: Plan) -> SecretStatus:
         """Return the secret's document."""
-        status, waits_for = self._with_hand_made(*self._status(plan))
+        status, waits_for = self._with_hand_made(*self._status_and_obstacles(plan))
         reader = advice.VaultUserAdviser(
             self.condition, self.desired, self._restorable_version(), self.requests
         )
@@ -419,7 +419,7 @@ class _SecretInCycle:
         )
         return status, [obstacle]
 
-    def _status(self, plan: Plan) -> tuple[SecretStatus, list[Obstacle]]:
+    def _status_and_obstacles(self, plan: Plan) -> tuple[SecretStatus, list[Obstacle]]:
         condition, swarm = self.condition, self.world.swarm
         complete = self._complete_version(plan)
         kv_version = _current_kv_version(self.rotate_on or self.source, self.world.vault)

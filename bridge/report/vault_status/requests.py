@@ -85,7 +85,7 @@ def answer_line(answer: RequestAnswer) -> str:
     return f"{subject} is {answer.result}: {answer.message}"
 
 
-def reading_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
+def request_reader_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
     """Return the policy rules that let the bridge read requests, but not write them."""
     if vault.requests is None:
         return ()
@@ -115,3 +115,7 @@ def requester_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
         answers = f"{status.mount}/data/{status.prefix}/{instance}/{REQUESTS}"
         rules.append(Rule(answers, ("read",), "read the answers"))
     return tuple(rules)
+
+
+# Former names, which are released.
+reading_rules = request_reader_rules

@@ -212,17 +212,17 @@ def absent_bridge_verdict(instance: InstanceDocuments) -> WaitVerdict | None:
     heartbeat = instance.heartbeat
     if heartbeat is None:
         return WaitVerdict(
-            WaitResult.AWAY, "it has no readable heartbeat", _retirement_advice(instance)
+            WaitResult.AWAY, "it has no readable heartbeat", _absent_bridge_advice(instance)
         )
     late = instance.age - heartbeat.interval - HEARTBEAT_LEEWAY
     if heartbeat.state != "Running":
-        to_do = "" if heartbeat.state == "Conflict" else _retirement_advice(instance)
+        to_do = "" if heartbeat.state == "Conflict" else _absent_bridge_advice(instance)
         message = f"{heartbeat.state}: {heartbeat.message}"
         at_first = _RESTARTING.get(heartbeat.state, "")
         return WaitVerdict(WaitResult.AWAY, message, to_do, instance.age, at_first=at_first)
     if late > 0:
         message = f"no heartbeat from {heartbeat.host} for {rounded_duration_text(instance.age)}"
-        return WaitVerdict(WaitResult.AWAY, message, _retirement_advice(instance), late)
+        return WaitVerdict(WaitResult.AWAY, message, _absent_bridge_advice(instance), late)
     if instance.age < -HEARTBEAT_LEEWAY:
         return WaitVerdict(
             WaitResult.AWAY, "its heartbeat is dated in the future: check Vault's clocks"
@@ -230,7 +230,7 @@ def absent_bridge_verdict(instance: InstanceDocuments) -> WaitVerdict | None:
     return None
 
 
-def _retirement_advice(instance: InstanceDocuments) -> str:
+def _absent_bridge_advice(instance: InstanceDocuments) -> str:
     commands = "; ".join(
         encode.shell("vault", "kv", "metadata", "delete", f"{instance.folder}/{key}")
         for key in (HEARTBEAT, INDEX)
@@ -287,7 +287,8 @@ def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
 def _replaces_a_value(goal: WaitGoal, status: SecretStatus) -> bool:
     former = _former_value_state(goal, status)
     if former == "none":
-        return _was_pruned(status)  # as when an alias has taken the name of a hand-made secret
+        # as when an alias has taken the name of a hand-made secret
+        return _former_version_was_pruned(status)
     return former != "unchanged"
 
 
@@ -483,7 +484,11 @@ def _complete_rotation_verdict(
         held = status.rollout == "held" and status.reason != Reason.PAUSED
         verdict = _verdict_from_status(WaitResult.HELD if held else WaitResult.ROLLING, status)
         return replace(verdict, reached=True, is_imminent=not held)
-    frees = _replaced_value(goal, status) if former == "unused" or _was_pruned(status) else ""
+    frees = (
+        _replaced_value(goal, status)
+        if former == "unused" or _former_version_was_pruned(status)
+        else ""
+    )
     if former == "unchanged" and not changed:
         return _unchanged_value_verdict(goal, status)
     if frees and status.since and status.since != status.complete:
@@ -514,7 +519,7 @@ def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdic
     return WaitVerdict(WaitResult.HELD, status.summary, "; ".join(steps), steps=tuple(steps))
 
 
-def _was_pruned(status: SecretStatus) -> bool:
+def _former_version_was_pruned(status: SecretStatus) -> bool:
     """Return whether services had a former value whose Docker secrets are all pruned by now."""
     return status.former == "none" and status.before_since == "unused" and bool(status.services)
 

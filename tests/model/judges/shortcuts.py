@@ -90,7 +90,7 @@ class CheckedPlanner(IncrementalPlanner):
         self, resolved: Resolved, world: World, memory: Memory, now: float
     ) -> None:
         """Check the plan that would be reused at the last moment, if nothing changed until then."""
-        results = (*self._results.values(), *self._times.values())
+        results = (*self._results.values(), *self._service_deadlines.values())
         deadline = min((result.valid_until for result in results), default=now)
         later = min(deadline - 0.001, now + MAX_FULL_DECISION_INTERVAL + FULL_READ_INTERVAL)
         if self._inputs is None or later <= now:

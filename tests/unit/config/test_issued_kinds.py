@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.report.policy import all_bridge_rules, creds_rules
+from bridge.report.policy import all_bridge_rules, credential_issuing_rules
 from tests.unit.config.samples import CANARY, Read
 
 _BASE = """\
@@ -70,7 +70,7 @@ def test_the_policy_allows_only_parameters_that_can_be_sent(tmp_path: Path) -> N
         "k/roles/app": (("read",), ()),
         "k/role/app": (("read",), ()),
     }
-    (custody,) = creds_rules(read.desired)
+    (custody,) = credential_issuing_rules(read.desired)
     assert custody.hcl == (
         'path "k/creds/app" { capabilities = ["update"], allowed_parameters = { "ns" = [] } }'
     )

@@ -63,7 +63,7 @@ def full_state() -> dict[str, object]:
     """Return a state config of the characters that grow most when a body is escaped."""
     refusal = RefusedWrite(Reason.SWARM_REFUSED, "ä" * 2000, "").write()
     pause = Pause("", '"' * state_size.MAX_REASON_LENGTH).write()
-    labels = filled("vault-bridge.trouble.", refusal, state_size.MAX_FOR_DIAGNOSES)
+    labels = filled("vault-bridge.trouble.", refusal, state_size.MAX_BYTES_FOR_REFUSALS)
     labels |= filled("vault-bridge.pause.", pause, state_size.MAX_BYTES - size(labels))
     return {"Labels": labels}
 

@@ -147,7 +147,7 @@ def test_a_secret_of_a_dead_bridge_becomes_overdue_by_vaults_clock():
         SecretRow(secret=n, state="Synced", overdue=False, overdue_at=at) for n, at in dates.items()
     )
     instance = instance_of(heartbeat=replace(BEAT, pages=1), age=76.0)
-    listing = inventory.only_overdue(
+    listing = inventory.with_only_overdue_rows(
         inventory.listing_from_pages("x", instance, [RowPage(1, tuple(rows))])
     )
     assert [(row.secret, row.state, row.overdue) for row in listing.rows] == [

@@ -41,13 +41,13 @@ def coordinate_alias_switch(
         for rollout in on_outdated_alias:
             _prioritise_leaving_alias(rollout, name)
         return
-    waiting = _awaiting_switch(name, aliases, back_on_alias, users)
+    waiting = _services_awaiting_switch(name, aliases, back_on_alias, users)
     others = [rollout for rollout in users if rollout not in waiting]
     for rollout in waiting:
         _hold_on_alias(rollout, name, others)
 
 
-def _awaiting_switch(
+def _services_awaiting_switch(
     name: str,
     aliases: AliasState,
     back_on_alias: Sequence[ServiceRollout],
@@ -142,7 +142,7 @@ def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) 
     if wanted == aliases.due:
         return not aliases.lacking
     if can_be_proved_only_via_alias(rollout.service, wanted, rollout.context):
-        return rollout.context.now < _no_deploy_expected_from(rollout)
+        return rollout.context.now < _deploys_presumed_stopped_at(rollout)
     # Without a finished rollout, it must prove the version first.
     return not wanted.is_rollout_complete and wanted.finished_rollout_to(rollout.service.id)
 
@@ -158,7 +158,7 @@ def _must_leave_alias(rollout: ServiceRollout, name: str) -> bool:
     return is_exempt_from(Gate.ALIAS_SWITCH, binding)
 
 
-def _no_deploy_expected_from(rollout: ServiceRollout) -> float:
+def _deploys_presumed_stopped_at(rollout: ServiceRollout) -> float:
     """Return when deploys count as stopped: ``rollout.timeout`` after the service's last write."""
     return rollout.service.written + rollout.context.rollout.timeout
 
@@ -169,7 +169,7 @@ def _hold_on_alias(rollout: ServiceRollout, name: str, others: Sequence[ServiceR
         record_blocked_starts(rollout, binding.wanted)
         holds = (hold for other in others for hold in other.holds if hold.secret == name)
         if any(hold.reason == Reason.WAITING_FOR_WAVE for hold in holds):
-            until = _no_deploy_expected_from(rollout)
+            until = _deploys_presumed_stopped_at(rollout)
             message = "deploys replace its new tasks before they are up, so it stays on the alias"
             rollout.defer_changes(
                 [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]

@@ -51,7 +51,7 @@ RETRY_DELAYS_AFTER_CHANGE = (5.0, 60.0)
 # before the third and later updates to one version
 FIRST_RESEND_DELAY, MAX_RESEND_DELAY = 10.0, 600.0
 # the longest of those delays while the service's credential is dead
-MAX_RESEND_DELAY_IN_LOCKOUT = 60.0
+MAX_RESEND_DELAY_WHILE_FAILING = 60.0
 RESEND_COUNT_WINDOW = 3600.0  # how long a sent update counts towards that backoff
 UPDATE_VISIBLE_AFTER = 1.0  # how long a read may still show a service as it was before an update
 # how long one service that is down holds a version that has baked
@@ -422,7 +422,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
 
     if binding.has_invalid_credential:
         # Replacements that took turns would each fail for the other dead credential (I17).
-        until = max(until, _resend_time_in_lockout(case.rollout))
+        until = max(until, _resend_time_for_invalid_credentials(case.rollout))
     if now >= until:
         return None
     visible_at = context.last_update_by_service[service.id] + UPDATE_VISIBLE_AFTER
@@ -438,7 +438,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
     return binding.make_hold(Reason.DRIFTED, message, until=until, steps=steps)
 
 
-def _resend_time_in_lockout(rollout: ServiceRollout) -> float:
+def _resend_time_for_invalid_credentials(rollout: ServiceRollout) -> float:
     """Return the earliest time to resend one update that replaces all invalid credentials."""
     dead = (binding for binding in rollout.bindings.values() if binding.has_invalid_credential)
     return max(
@@ -467,7 +467,7 @@ def _earliest_resend_time(binding: Binding, context: Context) -> float | None:
         binding.damage and has_failure_loop_to_report(binding.service, context)
     ):
         # The service is failing, so it waits no longer than it would for a new generation.
-        longest = min(MAX_RESEND_DELAY_IN_LOCKOUT, context.rollout.timeout)
+        longest = min(MAX_RESEND_DELAY_WHILE_FAILING, context.rollout.timeout)
     return sent_times[-1] + backoff_delay(repeats, FIRST_RESEND_DELAY, longest)
 
 

@@ -62,17 +62,17 @@ def hold_later_waves(
     refused = {service_id_in_key(key) for key, backoff in backoffs.items() if not backoff.passes}
     # Find each version's first pending wave before holding anything: a hold changes ``ready``,
     # which that search reads.
-    fronts: dict[str, _PendingWave | None] = {}
+    pending_waves: dict[str, _PendingWave | None] = {}
     for rollout in rollouts:
         for _, version, waves in _changes_in_waves(rollout):
-            if version.id not in fronts:
-                fronts[version.id] = _first_pending_wave(
+            if version.id not in pending_waves:
+                pending_waves[version.id] = _first_pending_wave(
                     version, waves, users[version.secret], refused
                 )
-    if not fronts:
+    if not pending_waves:
         return
     for rollout in rollouts:
-        rollout.defer_changes(_wave_holds(rollout, fronts))
+        rollout.defer_changes(_wave_holds(rollout, pending_waves))
 
 
 def _hold_jobs_until_servers_pass(
@@ -120,19 +120,21 @@ def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, Secret
 
 
 def _wave_holds(
-    rollout: ServiceRollout, fronts: Mapping[str, _PendingWave | None]
+    rollout: ServiceRollout, pending_waves: Mapping[str, _PendingWave | None]
 ) -> Iterator[Hold]:
     comes_last = is_bridge_service(rollout.service, rollout.context)
     for binding, version, waves in _changes_in_waves(rollout):
-        front = fronts[version.id]
-        if front is None:
+        pending_wave = pending_waves[version.id]
+        if pending_wave is None:
             continue  # every wave has passed
-        if not comes_last and wave_of(rollout.service.name, waves) <= front.wave:
+        if not comes_last and wave_of(rollout.service.name, waves) <= pending_wave.wave:
             continue  # it is this service's turn
         if is_exempt_from(Gate.WAVE, binding):
-            rollout.add_override_notice(binding, front.why)
+            rollout.add_override_notice(binding, pending_wave.why)
         else:
-            yield binding.make_hold(Reason.WAITING_FOR_WAVE, front.why, waits=front.waits)
+            yield binding.make_hold(
+                Reason.WAITING_FOR_WAVE, pending_wave.why, waits=pending_wave.waits
+            )
 
 
 def _first_pending_wave(

@@ -170,7 +170,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     for binding in rollout.bindings.values():
         conditions.report_outdated_tasks(rollout, binding)
         conditions.report_quarantine(rollout, binding)
-    conditions.report_unproven(rollout)
+    conditions.report_unbaked_candidates(rollout)
     return replace(status, unhealthy=unhealthy)
 
 
@@ -259,7 +259,7 @@ def _is_recovering(rollout: ServiceRollout) -> bool:
     if not rollout.lacks_tasks_outside_update:
         return False
     is_in_time = rollout.context.now < rollout.overdue_at or rollout.is_scaling_up
-    return is_in_time and rollout.history.is_missing_task_on_its_way()
+    return is_in_time and rollout.history.is_missing_task_starting()
 
 
 def _phase_at_rest(rollout: ServiceRollout) -> Phase:

@@ -24,7 +24,7 @@ from bridge.decide.rollout.binding.rollback import (
     steps_without_rollback_target,
 )
 from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
-from bridge.decide.services.outage import may_end_outage
+from bridge.decide.services.outage import should_retry_as_repair
 from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
     Step,
@@ -340,14 +340,14 @@ def _with_repair(
 def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context) -> Binding:
     """Return the binding with the retry of a failed version that may end the service's outage.
 
-    If that version is the wanted one, set ``may_end_outage``. Otherwise put the retry into
+    If that version is the wanted one, set ``should_retry_as_repair``. Otherwise put the retry into
     ``repair``, for the case that the wanted version is held.
     """
     service, target = binding.service, binding.target
     if binding.is_rollback or binding.repair:
         return binding
     for version in target.mirrors:
-        if not may_end_outage(version, service, context) or target.why_withheld(version):
+        if not should_retry_as_repair(version, service, context) or target.why_withheld(version):
             continue
         if version == binding.wanted:
             return replace(binding, may_end_outage=bool(binding.swap))
@@ -369,7 +369,7 @@ def _may_get_other_version(binding: Binding, version: SecretVersion, swarm: Swar
         return False  # the rules for rollbacks have chosen among the older versions
     if binding.is_expiring and version.id in binding.target.urgent:
         return False  # the service would have to leave that credential at once too
-    if _keeps_current_version(binding, version) and not binding.names_removed_secret:
+    if _must_not_move_to(binding, version) and not binding.names_removed_secret:
         return False
     return _obstacle_hold(binding, version, swarm) is None
 
@@ -410,12 +410,12 @@ def _bind(
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
     suspect = target.suspect_for(service.id)
     wanted = suspect or target.version_for_service(service.id)
-    if current and _keeps_present_version(current, wanted, target, service):
+    if current and _prefers_current_to_wanted(current, wanted, target, service):
         wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
         return _bind_rollback(binding, ServiceFiles(references=references), current, rollback)
-    if wanted is None or _keeps_current_version(binding, wanted):
+    if wanted is None or _must_not_move_to(binding, wanted):
         warning = _templating_warning(binding, None, swarm) if target.create else ""
         return replace(
             binding, files=ServiceFiles(references=references), hold=files.hold, ends=warning
@@ -431,7 +431,7 @@ def _bind(
     return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
 
 
-def _keeps_present_version(
+def _prefers_current_to_wanted(
     current: SecretVersion, wanted: SecretVersion | None, target: SecretTarget, service: Service
 ) -> bool:
     """Return whether ``current`` takes the place of ``wanted`` as the service's wanted version.
@@ -539,7 +539,7 @@ def _missing_file_message(files: ServiceFiles, version: SecretVersion) -> str:
     return ""
 
 
-def _keeps_current_version(binding: Binding, wanted: SecretVersion) -> bool:
+def _must_not_move_to(binding: Binding, wanted: SecretVersion) -> bool:
     """Return whether the service keeps its current version instead of getting ``wanted``.
 
     Only a quarantine or a block sends a service to an older version. After a restore of Vault, an

@@ -44,7 +44,7 @@ def _spec_shows_manual_rollback(
     for left in target.all_versions:
         if left.id in service.previous and left.id != version.id:
             # Undoing a repair restores the version of a stale deploy, which is nobody's choice.
-            return not left.only_undid_drift(service.id)
+            return not left.only_undid_manual_change(service.id)
     return False
 
 

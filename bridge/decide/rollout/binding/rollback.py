@@ -261,9 +261,9 @@ def rollback_target(
     is_open = current.is_rolling_to(service.id)
     if block and block.back and is_open:
         rollback = _first_match(TARGET_RULES_WHEN_BLOCKED, case, block.why)
-        if rollback and not _would_lock_out(rollback, case):
+        if rollback and not _restores_expiring_credential(rollback, case):
             return rollback
-    if mark is None or is_tried_alone(current, service.id) or _may_move_forward(case):
+    if mark is None or is_tried_alone(current, service.id) or _may_stay_or_roll_forward(case):
         return None
     if rollback := _first_match(TARGET_RULES_WHEN_QUARANTINED, case, mark.why):
         return rollback
@@ -282,7 +282,7 @@ def _quarantine_to_follow(
     return mark
 
 
-def _would_lock_out(rollback: Rollback, case: _RollbackInput) -> bool:
+def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> bool:
     """Return whether a rollback moves running tasks to a credential that is about to expire.
 
     One node may lack the room or the image, while the others work on the new credential.
@@ -320,7 +320,7 @@ def _first_match(rules: _Rules, case: _RollbackInput, why: str) -> Rollback | No
     return None
 
 
-def _may_move_forward(case: _RollbackInput) -> bool:
+def _may_stay_or_roll_forward(case: _RollbackInput) -> bool:
     """Return whether the service needs no rollback, as it may have its version or a newer one.
 
     It may keep a quarantined version if it returned to that version because an operator's rollback
@@ -418,7 +418,7 @@ def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> Se
     return None
 
 
-def step_back_to_former_version(target: SecretTarget, service_id: str) -> Step | None:
+def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Step | None:
     """Return the advice to undo an operator's rollback with `rollback --to` the former version.
 
     That advice is needed if `resume` would also release a newer version. Otherwise return None.
@@ -437,7 +437,7 @@ def step_back_to_former_version(target: SecretTarget, service_id: str) -> Step |
 
 def steps_to_undo_rollback(target: SecretTarget, service_id: str) -> Steps:
     """Return the steps that undo an operator's rollback, if there was one."""
-    if step := step_back_to_former_version(target, service_id):
+    if step := step_to_restore_former_version(target, service_id):
         return (step,)
     for version in target.mirrors:
         mark = version.asides.get(service_id)

@@ -110,7 +110,7 @@ def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
     """
     if binding.is_rollback or binding.has_lost_file:
         return binding  # Vault may not start at all without this change
-    if binding.hold or _was_requested(binding, sealing):
+    if binding.hold or _was_rotate_requested_after_failure(binding, sealing):
         return binding
     is_the_failed_secret = binding.name == sealing.secret
     if not (binding.swap or is_the_failed_secret):
@@ -125,7 +125,7 @@ def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
     return replace(binding, hold=binding.make_hold(Reason.ROLL_FAILED, message, steps=steps))
 
 
-def _was_requested(binding: Binding, sealing: SecretVersion) -> bool:
+def _was_rotate_requested_after_failure(binding: Binding, sealing: SecretVersion) -> bool:
     """Return whether the change answers a ``rotate`` that came after the failure."""
     request = binding.wanted.asked if binding.swap and binding.wanted else None
     if request is None or request.do != RequestCommand.ROTATE:

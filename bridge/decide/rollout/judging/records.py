@@ -207,7 +207,7 @@ def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: Sec
         # all tasks may be up between two crashes
         loop = history.failure_loop_to_report(context.now)
         return loop is not None and loop.latest.seen > context.now - RECOVERY_PERIOD
-    if not history.is_missing_task_on_its_way():
+    if not history.is_missing_task_starting():
         return True
     if rollout.is_scaling_up:
         return False
@@ -396,7 +396,7 @@ def make_quarantine_final(
     rollout.notes.append(Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put))
 
 
-def undo_manual_rollback_mark(rollout: ServiceRollout, version: SecretVersion) -> None:
+def lift_manual_rollback_quarantine(rollout: ServiceRollout, version: SecretVersion) -> None:
     """Lift the quarantine from `docker service rollback`, after a second rollback undid it."""
     why = f"an operator rolled {rollout.service.name} forward to it again"
     lift_quarantine(rollout, version, why)
@@ -575,7 +575,7 @@ reopen = reopen_record
 close = close_record
 note_skipped = record_skipped_rollouts
 start_over = drop_record_to_retry
-release = undo_manual_rollback_mark
+release = lift_manual_rollback_quarantine
 block = mark_blocked
 latest_block = latest_blocked_rollout
 surroundings = unblocking_fingerprint

@@ -110,7 +110,7 @@ def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
     ]
     if not tries:
         return
-    repairs = _repairs_due(rollout, [binding for binding in tries if binding.may_end_outage])
+    repairs = _outage_retries_due(rollout, [binding for binding in tries if binding.may_end_outage])
     for binding in tries:
         is_due = (
             binding in repairs
@@ -138,7 +138,7 @@ def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
 
-def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
+def _outage_retries_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
     """Return which of the ``repairs`` a service that is down tries now; none if no try is due.
 
     Successive tries take all the versions together, then each version alone, and so on in turn.
@@ -269,7 +269,9 @@ def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> 
     # Another secret's version has reached the failing service since, and may be the cure.
     tries = current.tries_on(service_id)
     for change in rollout.status.changes:
-        may_cure = tries is not None and change.moved_failing_service_since(parse_seconds(tries.at))
+        may_cure = tries is not None and change.began_on_failing_service_since(
+            parse_seconds(tries.at)
+        )
         if may_cure and not change.version.is_quarantined_for(service_id):
             return True
     return False

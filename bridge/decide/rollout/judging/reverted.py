@@ -211,7 +211,7 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
         if mark and mark.by == QuarantineCause.OPERATOR and version.id not in previous:
             # A second rollback has brought back the version that the first one quarantined.
             for restored in (version, *_skipped_versions(version, rollout)):
-                records.undo_manual_rollback_mark(rollout, restored)
+                records.lift_manual_rollback_quarantine(rollout, restored)
             rollout.reverted.add(version.secret)
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.

@@ -40,7 +40,7 @@ def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
             elif (
                 mark.by == QuarantineCause.FAILURE
                 or mark.tried
-                or _is_revert_of_good_version(version, mark)
+                or _blames_service_on_good_version(version, mark)
             ):
                 _review_quarantine(rollout, binding, version, mark, phase)
 
@@ -60,7 +60,7 @@ def _is_verdict_reviewable(
     return any(rollout.history.tasks_with_outcome(CRASH_OUTCOMES, having=[version.id]))
 
 
-def _is_revert_of_good_version(version: SecretVersion, mark: Quarantine) -> bool:
+def _blames_service_on_good_version(version: SecretVersion, mark: Quarantine) -> bool:
     """Return whether the quarantine blames the service for failing on a good version.
 
     Swarm's rollback leads to that quarantine, which may be as wrong as any verdict, and so is
@@ -92,7 +92,7 @@ def _review_quarantine(
 ) -> None:
     is_refuted = _rollback_has_failed(rollout, binding, phase)
     # No tries are stored for a generation that gets a successor, nor by releases up to 0.5.0.
-    may_be_tried = mark.tries is not None or _is_revert_of_good_version(version, mark)
+    may_be_tried = mark.tries is not None or _blames_service_on_good_version(version, mark)
     if may_be_tried:
         later = _tasks_since_failure(version, mark, rollout)
         if rollout.have_tasks_stayed_up(later):

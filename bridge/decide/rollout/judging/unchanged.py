@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.model.stored.same_content import with_other_content
+from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 
 
@@ -24,4 +24,4 @@ def has_same_bytes_as_proven(rollout: ServiceRollout, version: SecretVersion) ->
     if former is None or former.is_quarantined_for(service_id):
         return False
     has_worked = former.is_rollout_complete or former.has_baked(service_id)
-    return has_worked and former not in with_other_content(version, older)
+    return has_worked and former not in versions_with_other_bytes(version, older)

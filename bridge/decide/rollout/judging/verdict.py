@@ -92,11 +92,13 @@ def _template_changed(failure: FailedUpdate, _: SecretVersion) -> bool:
     )
 
 
-def _had_other_dead_credential(failure: FailedUpdate, version: SecretVersion) -> bool:
-    return _dead_credential(failure, version) is not None
+def _had_other_invalid_credential(failure: FailedUpdate, version: SecretVersion) -> bool:
+    return _other_invalid_credential(failure, version) is not None
 
 
-def _dead_credential(failure: FailedUpdate, version: SecretVersion) -> SecretVersion | None:
+def _other_invalid_credential(
+    failure: FailedUpdate, version: SecretVersion
+) -> SecretVersion | None:
     """Return a credential of another secret that the failed tasks had, if it may be invalid."""
     updated = {change.secret: change.version for change in failure.changes}
     for name, binding in failure.rollout.bindings.items():
@@ -221,7 +223,7 @@ VERDICT_RULES: Sequence[
     (_was_node_lost, BlamelessVerdict.NODE_LOST),
     (_never_started, BlamelessVerdict.NEVER_STARTED),
     (_template_changed, BlamelessVerdict.TEMPLATE_CHANGED),
-    (_had_other_dead_credential, BlamelessVerdict.LOCKED_OUT),
+    (_had_other_invalid_credential, BlamelessVerdict.LOCKED_OUT),
     (_reverted_with_a_candidate, BlamelessVerdict.BYSTANDER),
     (_is_proven, BlamelessVerdict.PROVEN),
     (_other_secret_may_be_cause, QuarantineCause.SUSPECT),
@@ -283,7 +285,7 @@ def _defer_verdict_for_credential(failure: FailedUpdate, version: SecretVersion)
 
     The version is judged once the service has a working credential.
     """
-    rollout, credential = failure.rollout, _dead_credential(failure, version)
+    rollout, credential = failure.rollout, _other_invalid_credential(failure, version)
     assert credential  # noqa: S101 - its rule has matched
     message = (
         f"{failure.why}; that says nothing about {version.docker_name} while the credential of"
@@ -352,11 +354,11 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     if former and version.order < former.order:
         # An operator's rollback led here. The mark lets the service return to its former version.
         records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
-    elif _became_good_without_service(rollout, change):
+    elif _was_left_on_older_good_version(rollout, change):
         records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
 
 
-def _became_good_without_service(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _was_left_on_older_good_version(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the version became good while this service stayed on an older good one.
 
     That happens if no node could take the service's tasks, for example. The service has kept its

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.rollback import (
-    step_back_to_former_version,
+    step_to_restore_former_version,
     steps_to_undo_rollback,
 )
 from bridge.decide.rollout.judging import recovery
@@ -85,7 +85,7 @@ def report_health(rollout: ServiceRollout) -> None:
                 rollout.report(version.secret, State.ROLLING, *observed.bake_status)
 
 
-def report_unproven(rollout: ServiceRollout) -> None:
+def report_unbaked_candidates(rollout: ServiceRollout) -> None:
     """Report a candidate as rolling, not ``Synced``, until the service has baked on it.
 
     A candidate that came with a deploy or with Swarm's rollback has no open rollout that would
@@ -367,7 +367,7 @@ def _report_operators_rollback(
     elif binding.current and binding.current.declared_unused:
         former = binding.current.docker_name
         message += f". {former} had been declared unused, so its value may be revoked already"
-        steps = _steps_on_retired_value(binding, former)
+        steps = _steps_to_leave_unused_version(binding, former)
     hold = binding.make_hold(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:
@@ -400,7 +400,7 @@ def _adoption_message(binding: Binding, mark: Quarantine) -> str:
     return text
 
 
-def _steps_on_retired_value(binding: Binding, former: str) -> Steps:
+def _steps_to_leave_unused_version(binding: Binding, former: str) -> Steps:
     """Return the advice for leaving a version that was declared unused, and then rolled back to.
 
     Its value may be revoked. Tasks can stay up on a revoked value, so nothing else would warn of
@@ -469,7 +469,7 @@ def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
         if current == target.version_before_rollback(service_id):
             text += " again"
             undo = Step("undo the rollback", Command("resume"))
-            steps = (step_back_to_former_version(target, service_id) or undo,)
+            steps = (step_to_restore_former_version(target, service_id) or undo,)
         rank = Rank.VERSION_FAILED
         rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)
 

@@ -30,7 +30,7 @@ def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
         return None  # the tasks on the other nodes need it
     if binding.is_rollback and not has_task_on_current_version(rollout, binding):
         return None  # it takes back an update of which no task runs
-    if no_node.unplaced and (_repairs_spec(binding) or _unblocks_alias_switch(binding)):
+    if no_node.unplaced and (_repairs_spec(binding) or _leaves_alias_for_baked_version(binding)):
         return None  # there is no task to lose
     message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
     return binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message)
@@ -60,7 +60,7 @@ def _repairs_spec(binding: Binding) -> bool:
     )
 
 
-def _unblocks_alias_switch(binding: Binding) -> bool:
+def _leaves_alias_for_baked_version(binding: Binding) -> bool:
     """Return whether the change takes the service off an alias, to a version that has baked.
 
     The version must be good, or have baked on some service. An alias cannot be switched while any
@@ -92,7 +92,7 @@ def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion)
 
 def report_unplaced_tasks(rollout: ServiceRollout) -> None:
     """Report the tasks that Swarm does not place, or does not replace."""
-    _report_without_task(rollout)
+    _report_down_for_lack_of_node(rollout)
     if rollout.service.kind == ServiceMode.GLOBAL:
         _hold_for_paused_nodes(rollout)
 
@@ -111,7 +111,7 @@ def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
             rollout.hold_rollout(binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message))
 
 
-def _report_without_task(rollout: ServiceRollout) -> None:
+def _report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
     """Report a service that has no task because no node can take one.
 
     This applies even while somebody else's update, which cannot finish, is in progress.
