@@ -43,9 +43,10 @@ from bridge.model.versions.labels import UNCONFIRMED
 def services_blocking_confirmation(
     version: SecretVersion, rollouts: Sequence[ServiceRollout]
 ) -> frozenset[str]:
-    """Return the service names that the version's ``unconfirmed`` label should list.
+    """Return the names of the services that keep the version from being confirmed.
 
-    A service that was removed from the swarm stays listed.
+    They are stored in the version's ``unconfirmed`` label. A service that was removed from the
+    swarm stays in that label.
     """
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
@@ -88,10 +89,10 @@ def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
 
 
 def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when a service of known kind will have confirmed the version.
+    """Return when a service of known kind will have shown that it works on the version.
 
-    Return 0 if it already has, and infinity if no task is on course to do so. Declaring the service
-    a server makes its kind known, but confirms nothing: exits with 0 then count as failures.
+    Return 0 if it already has, and infinity if no task is on course to do so. It is not enough that
+    an operator declares the service a server: its exits with 0 then count as failures.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
     if not _rests_on(rollout, version):
@@ -114,7 +115,8 @@ def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float
 def _rests_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service has finished its rollout to a version, and is not about to leave it.
 
-    A `kind` that comes together with a correction must not confirm the value that is corrected.
+    An operator may declare the service's `kind` and write a corrected value at the same time. The
+    wrong value, which is about to be replaced, must not be confirmed then.
     """
     service, binding = rollout.service, rollout.bindings[version.secret]
     if service.torn or binding.swap or binding.target.create:
@@ -134,12 +136,14 @@ def withhold_confirmation(
     context: Context,
     written: Collection[str] = (),
 ) -> Decision:
-    """Return the ``unconfirmed`` label writes for a secret, and the holds that report them.
+    """Record and report which services have yet to show that they work on the secret's versions.
 
-    These holds delay no update.
+    The result has the writes of the ``unconfirmed`` label, and a hold for each such service. These
+    holds only inform, and delay no update.
 
     Args:
-        written: Ids of the versions whose labels ``mark_good_if_proved`` writes in this cycle.
+        written: Ids of the versions that are marked good in this cycle. That write includes their
+            ``unconfirmed`` label, so they are skipped here.
     """
     if context.rollout.guesses_workers and not any(v.unconfirmed for v in target.all_versions):
         return EMPTY_DECISION
@@ -169,9 +173,10 @@ def withhold_confirmation(
 def _pending_confirmation(
     rollout: ServiceRollout, version: SecretVersion
 ) -> tuple[float, str, Steps] | None:
-    """Return until when the service leaves the version unconfirmed, with a message and advice.
+    """Return how long and why the service keeps the version from being confirmed.
 
-    Return None if the service does not delay the confirmation.
+    The result is the expected end of the wait (infinity if unknown), a message, and advice. Return
+    None if the service does not delay the confirmation.
     """
     service, now = rollout.service, rollout.context.now
     read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
@@ -208,7 +213,10 @@ def _has_exited_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
 def _holds_for_removed_services(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Hold]:
-    """Yield a hold for each service in the ``unconfirmed`` label that no longer has the secret."""
+    """Yield a hold for each service that was removed before it had confirmed the version.
+
+    A service that lost the secret counts too. Both stay in the version's ``unconfirmed`` label.
+    """
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
     for version in (in_use or target.mirrors)[:1]:
@@ -251,5 +259,5 @@ def _update_unconfirmed_label(
 
 
 def why_unconfirmed(names: frozenset[str]) -> str:
-    """Return the log message for writing the ``unconfirmed`` label with these service names."""
+    """Return the log message that the services in ``names`` have yet to confirm a version."""
     return f"it is not confirmed, since tasks of {', '.join(sorted(names))} exit with 0"

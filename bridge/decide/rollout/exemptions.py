@@ -18,7 +18,10 @@ from bridge.decide.rollout.binding.damage import SpecDamage
 
 
 class Urgency(Enum):
-    """A reason why a change should not wait; each ``SpecDamage`` counts as a reason too."""
+    """A reason why a change should not wait at a gate, such as an expiring credential.
+
+    A broken spec is such a reason too; ``SpecDamage`` lists those cases.
+    """
 
     ROLLBACK = auto()  # the service's version is quarantined or blocked
     EXPIRING = auto()  # its credential is about to expire, or no longer works
@@ -71,9 +74,10 @@ def _is_repair_or_last_resort(binding: Binding) -> bool:
 
 
 def _is_first_or_requested_try(binding: Binding) -> bool:
-    """Return False if the bridge itself issued the wanted credential after a failed one.
+    """Return whether the wanted credential is a first attempt, or one that an operator requested.
 
-    That credential may well fail too, and would make another secret's rollout fail with it.
+    Otherwise the bridge issued it by itself, after an earlier credential had failed. It may well
+    fail too, and would make another secret's rollout fail with it.
     """
     wanted = binding.wanted
     is_retry = wanted and wanted.leased and wanted.leased.tries > 1

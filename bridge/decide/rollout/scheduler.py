@@ -31,7 +31,8 @@ LOST_WRITE_WINDOW = 20.0
 def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
     """Return the updates to send now, and hold the other services until their turn.
 
-    Each chain first writes the roll records, and then updates the service.
+    Each update is a chain of actions, which writes the rollout records and then updates the
+    service.
     """
     in_flight = _ids_in_flight(rollouts, context)
     repairs = _ids_under_repair(in_flight, rollouts)
@@ -128,8 +129,8 @@ def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
 def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
     """Return how many services may be updated at the same time.
 
-    If ``max_in_flight`` is a percentage, also set ``counts_towards_limits`` on the services that
-    make up its 100 %.
+    If ``max_in_flight`` is a percentage, also set ``counts_towards_limits`` on the services of
+    which that percentage is taken.
     """
     concerned = (
         list(filter(_counts_towards_percentage, rollouts)) if context.rollout.part_in_flight else []
@@ -159,7 +160,10 @@ def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[
 
 
 def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
-    """Return whether a service counts towards the base of a percentage in ``max_in_flight``."""
+    """Return whether a percentage in ``max_in_flight`` is taken of this service, among others.
+
+    That is so if the service needs an update, or if its version is still being rolled out.
+    """
     for binding in rollout.bindings.values():
         if binding.swap:
             return True
@@ -176,11 +180,12 @@ def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
 def _own_service_and_predecessors(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
-    """Return the bridge's own service, and the services that get a version no newer than its own.
+    """Return the bridge's own Swarm service, and the services to update before it.
 
-    The list includes the bridge's service. The others in it are updated first, because the
-    restarted bridge may not become leader at once. Return None and an empty list if the bridge's
-    service has no admitted change, or is to be rolled back.
+    Those are the services that get a version no newer than the one that the bridge gets. They come
+    first because the restarted bridge may not become leader at once. The list also includes the
+    bridge's service. Return None and an empty list if that service has no change ready, or is to be
+    rolled back.
     """
     own = next((r for r in rollouts if r.ready and is_bridge_service(r.service, context)), None)
     if own is None or own.rolls_back:
@@ -190,7 +195,10 @@ def _own_service_and_predecessors(
 
 
 def _gets_version_created_by(rollout: ServiceRollout, at: float) -> bool:
-    """Return whether the service is getting, or is ready to get, a version created by ``at``."""
+    """Return whether the service is getting a version that was created no later than ``at``.
+
+    A version that the service is ready to get counts too.
+    """
     versions = [change.version for change in rollout.status.changes if rollout.status.in_flight]
     versions += [binding.wanted for binding in rollout.ready if binding.wanted]
     return any(version.created <= at for version in versions)
@@ -243,9 +251,10 @@ def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
 
 
 def _update_chain(rollout: ServiceRollout) -> Chain:
-    """Return the roll records and the single update that carries all the ready changes.
+    """Return the actions that write the rollout records, and then update the service.
 
-    While an earlier attempt is being backed off, hold the service and return an empty chain.
+    One update carries all the ready changes. If an earlier attempt has failed and its backoff has
+    not passed, hold the service and return no actions.
     """
     service, (reason, why) = rollout.service, _update_reason(rollout)
     if service.update in PAUSED and not rollout.status.changes:

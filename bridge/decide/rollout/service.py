@@ -115,17 +115,19 @@ class ServiceRollout:
 
     @property
     def has_stayed_up(self) -> bool:
-        """Whether all desired tasks have run for ``TaskHistory.steady_after``.
+        """Whether all desired tasks have run long enough to count as stable.
 
-        A failure after that time is a new failure, and no longer part of an earlier crash loop.
+        That takes ``TaskHistory.steady_after`` seconds. A later failure is a new failure, and no
+        longer part of an earlier crash loop.
         """
         return self.have_tasks_stayed_up(self.observed.tasks, self.service.desired_tasks)
 
     def have_tasks_stayed_up(self, tasks: Collection[Task], count: int = 1) -> bool:
-        """Return whether ``count`` of the given tasks have run for ``TaskHistory.steady_after``.
+        """Return whether at least ``count`` of the tasks have run long enough to count as stable.
 
-        A worker's tasks exit sooner, so it is enough that no run has failed in that time and no
-        task is missing. Return False if the service has failed its verification.
+        That takes ``TaskHistory.steady_after`` seconds. A worker's tasks exit sooner, so it is
+        enough that no run has failed in that time and no task is missing. Return False if the
+        service has failed its verification.
         """
         history, now = self.history, self.context.now
         if self.observed.refuted:
@@ -178,9 +180,10 @@ class ServiceRollout:
 
     @property
     def verdict_pending(self) -> bool:
-        """Whether this cycle has a label to write other than a success, such as a verdict.
+        """Whether this cycle has a verdict or similar result that is not yet stored in a label.
 
-        The label takes effect only once the next cycle reads it.
+        Any label write counts, except one that records a success. The label takes effect only once
+        the next cycle reads it.
         """
         return any(note.reason != Reason.CONVERGED for note in self.notes)
 
@@ -248,7 +251,10 @@ class ServiceRollout:
         return top_ranked(failures) if failures else None
 
     def is_synced(self, secret: str) -> bool:
-        """Return whether all findings about a secret are ``SYNCED``, and so at most warnings."""
+        """Return whether all findings about a secret have the state ``SYNCED``.
+
+        Such findings are warnings at most.
+        """
         return all(finding.state == State.SYNCED for finding in self.findings[secret])
 
     def hold_rollout(self, hold: Hold) -> None:
@@ -291,7 +297,7 @@ class ServiceRollout:
         return loop is not None and not loop.latest.failed_to_start
 
     def defer_changes(self, holds: Iterable[Hold]) -> None:
-        """Take the held changes out of ``ready``, and add their holds.
+        """Keep the secrets that ``holds`` name out of the next update, and report the holds.
 
         Of several holds for one secret, only the last is added.
         """
@@ -315,10 +321,11 @@ class ServiceRollout:
     add_forced_notice = add_override_notice  # released name
 
     def forces(self, binding: Binding, despite: str) -> bool:
-        """Return whether an expiring credential overrides a hold, and add the notice if so.
+        """Return whether the change overrides a hold because the credential is expiring.
 
-        Kept for programs that call it. The rules ask ``is_exempt_from``, which changes nothing, and
-        then call ``add_override_notice``.
+        If so, also add a notice, in which ``despite`` describes the hold. Kept for external
+        programs. The bridge itself calls ``is_exempt_from``, which changes nothing, and then
+        ``add_override_notice``.
         """
         self.add_override_notice(binding, despite)
         return binding.is_expiring

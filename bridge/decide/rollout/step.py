@@ -133,7 +133,7 @@ def _assess_and_admit(
     requested: frozenset[str],
     context: Context,
 ) -> tuple[list[ServiceRollout], dict[str, list[ServiceRollout]]]:
-    """Assess every bound service, and decide which of its changes it may get now.
+    """Assess every service that has or gets a secret, and decide which changes it may get now.
 
     Return the services as one list, and also grouped by the name of each secret that they use.
     """

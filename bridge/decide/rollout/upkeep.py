@@ -50,7 +50,10 @@ from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONF
 def plan_labels_and_pruning(
     versions: VersionDecision, services: RolloutDecision, context: Context
 ) -> Decision:
-    """Return the label writes and removals for all secrets, including unconfigured ones."""
+    """Plan the label writes and the removal of old versions, also for unconfigured secrets.
+
+    Those are secrets that are no longer in the configuration.
+    """
     cleanup = Decision(
         chains=(
             *plan_unconfigured_requests(context),
@@ -72,7 +75,9 @@ def plan_labels_and_pruning(
 def _upkeep_of_secret(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context, *, frozen: bool
 ) -> Decision:
-    """Return the label writes and removals for one secret.
+    """Plan the label writes and the removal of old versions for one secret.
+
+    With ``frozen``, no version is removed, or labelled as deleted in Vault.
 
     Args:
         rollouts: The services that use the secret or should get it.
@@ -108,10 +113,10 @@ def _upkeep_of_secret(
 
 
 def _mask_leaked_label_values(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Rewrite the labels in which an earlier release stored part of a secret value (I6).
+    """Mask the parts of secret values that an earlier bridge release stored in labels (I6).
 
-    The action sets no label itself, since every label write masks the labels that it finds. So the
-    action cannot bring back a label that another action of this cycle drops.
+    Every label write masks the labels that it finds, so this yields a write that sets nothing. Such
+    a write cannot bring back a label that another action of this cycle drops.
     """
     for version in target.all_versions:
         secret = context.swarm.secret_by_id.get(version.id)

@@ -67,11 +67,11 @@ def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]
 def _stopped_without_verdict(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> dict[str, str]:
-    """Map the id of each version whose verdict is postponed to the name of its service.
+    """Return the versions whose verdict must wait for the next cycle.
 
-    Swarm has paused or rolled back the update, but the service changed while it was being read, so
-    the verdict comes in the next cycle. With `start-first`, Swarm's rollback may end within one
-    read.
+    The result maps each version's id to the name of a service whose update Swarm has paused or
+    rolled back. That service changed while the bridge was reading it, so its tasks cannot be judged
+    yet. With `start-first`, Swarm's rollback may end within one read.
     """
     unjudged = {}
     for rollout in rollouts:
@@ -84,9 +84,9 @@ def _stopped_without_verdict(
 
 
 def _due_changes(rollout: ServiceRollout) -> list[Binding]:
-    """Return the bindings that need an update, including those that cannot get it.
+    """Return the service's bindings that need an update, even if the update is impossible.
 
-    A gate then reports why they cannot.
+    The impossible ones are included so that a gate reports the reason.
     """
     due = []
     for name, binding in rollout.bindings.items():
@@ -98,7 +98,7 @@ def _due_changes(rollout: ServiceRollout) -> list[Binding]:
 
 
 def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> int:
-    """Return how many services count towards ``max_services``.
+    """Return how many services need approval if their number exceeds ``max_services``.
 
     Also set ``counts_towards_limits`` on each of them.
     """
@@ -131,7 +131,7 @@ def _apply_gates_and_rules(case: AdmissionInput) -> None:
 
 
 def _gate_holds(case: AdmissionInput) -> Iterator[Hold]:
-    """Yield, for each ready change, the hold of the first gate that stops it."""
+    """Check each of the service's pending changes against the gates, and yield its first hold."""
     for binding in case.rollout.ready:
         for gate in ADMISSION_GATES:
             if hold := gate(case, binding):

@@ -25,9 +25,11 @@ from bridge.model.stored.marks import QuarantineCause
 def coordinate_alias_switch(
     name: str, aliases: AliasState, users: Sequence[ServiceRollout]
 ) -> None:
-    """Take all services off a secret's alias at once, or let them stay until that is possible.
+    """Move all services off the alias of the secret ``name`` in one cycle, so it can be switched.
 
     This applies only once a deploy has sent some service from the new version back to the alias.
+    While the services cannot all leave, such a service may stay on the alias. ``users`` are the
+    services of the secret.
     """
     on_alias = [rollout for rollout in users if rollout.bindings[name].on_alias]
     back_on_alias = [
@@ -159,7 +161,10 @@ def _must_leave_alias(rollout: ServiceRollout, name: str) -> bool:
 
 
 def _deploys_presumed_stopped_at(rollout: ServiceRollout) -> float:
-    """Return when deploys count as stopped: ``rollout.timeout`` after the service's last write."""
+    """Return the time from which the bridge assumes that no further deploy of the service follows.
+
+    That is ``rollout.timeout`` after the service's spec was last written.
+    """
     return rollout.service.written + rollout.context.rollout.timeout
 
 
@@ -186,7 +191,7 @@ def _hold_on_alias(rollout: ServiceRollout, name: str, others: Sequence[ServiceR
 def _blocking_services(
     rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
 ) -> list[str]:
-    """Return the names of the services that keep the alias switch from happening by itself."""
+    """Return the names of the services that block the alias switch until an operator acts."""
     outlooks = {other.service.name: outlook_of(other, name) for other in others}
     stuck = [service for service, outlook in outlooks.items() if outlook == RolloutOutlook.STUCK]
     if stuck:

@@ -64,14 +64,17 @@ def _hold_if_impossible(_: AdmissionInput, binding: Binding) -> Hold | None:
 
 
 def _hold_if_state_lost(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold a change while the state config is missing, because it may have stored a pause."""
+    """Hold a change while the state config is missing, since a pause may have been lost with it."""
     if not case.context.has_lost_state or _overrides_pause(binding, None):
         return None
     return binding.make_hold(Reason.STATE_LOST, STATE_LOST_MESSAGE)
 
 
 def _hold_if_version_unreadable(_: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold a change while a Docker secret cannot be parsed, since it may be the newest version."""
+    """Hold a change while the bridge cannot parse one of the secret's Docker secrets.
+
+    That Docker secret may be the newest version.
+    """
     target = binding.target
     if target.hold and target.unread:
         return replace(target.hold, service=binding.service.name)
@@ -107,7 +110,10 @@ def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
 
 
 def _hold_if_job_would_rerun(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold a job, unless it has finished and may be scaled to 0."""
+    """Hold the update of a job, because an update would run the job again.
+
+    Return None if the job has finished, and the bridge may scale it to 0 in the same update.
+    """
     return job_hold(case.rollout, binding) if case.rollout.is_treated_as_job else None
 
 
@@ -159,7 +165,7 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
 
 
 def _has_own_update(rollout: ServiceRollout) -> bool:
-    """Return whether a rollout is open, and nobody has changed the task template since."""
+    """Return whether the service's task template is still that of the bridge's open rollout."""
     service = rollout.service
     return any(
         change.version.is_rolling_to(service.id) and change.matches_task_template(service)
@@ -251,10 +257,12 @@ def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold 
 def _services_that_may_hold_version(
     case: AdmissionInput, version: SecretVersion
 ) -> list[ServiceRollout]:
-    """Return the services whose failure to come up may keep a version from healthy services.
+    """Return the services that must be up before healthy services get this version.
 
-    Once the version has baked somewhere, a single service that is down may have a fault of its own.
-    That service then holds the version for ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` at most.
+    Until the version has baked somewhere, return every service that its labels mention; the caller
+    checks their state. After that, return only those that fail both with and without the version.
+    If there is just one, it may have a fault of its own, so it delays the others for
+    ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` at most.
     """
     if version.baked_anywhere and not version.quarantined:
         return []  # a healthy rollout need not look at each pair of its services
@@ -313,7 +321,10 @@ def _can_try_suspect_alone(
 
 
 def _can_roll_back(case: AdmissionInput, rollout: ServiceRollout) -> bool:
-    """Return whether a rollback is due that neither a pause nor the resend backoff holds."""
+    """Return whether the service is due for a rollback that can be sent now.
+
+    A pause may hold the rollback. So may the backoff for an update that keeps being reverted.
+    """
     for binding in rollout.bindings.values():
         is_due = binding.is_rollback and binding.swap
         if is_due and not (
@@ -337,7 +348,8 @@ def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | Non
 def _hold_until_blocked_retry(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold the retry of a rollout whose tasks could not start, until its backoff has passed.
 
-    The retry needs a timer, because no event announces that a registry is back.
+    The retry needs a timer, because Swarm sends no event when the cause is over, as when an image
+    registry is reachable again.
     """
     if case.latest_block is None or not is_retry_of_blocked_rollout(binding):
         return None
@@ -439,7 +451,11 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
 
 
 def _resend_time_for_invalid_credentials(rollout: ServiceRollout) -> float:
-    """Return the earliest time to resend one update that replaces all invalid credentials."""
+    """Return when the bridge may again try to replace all of the service's invalid credentials.
+
+    Each reverted replacement has its own backoff. They must share one update, so the longest
+    backoff decides. Return 0 if none applies.
+    """
     dead = (binding for binding in rollout.bindings.values() if binding.has_invalid_credential)
     return max(
         (_earliest_resend_time(binding, rollout.context) or 0.0 for binding in dead), default=0.0

@@ -39,10 +39,10 @@ def _hold_until_next_try(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the changes that would be sent on top of an unproven update, or with a rollback.
+    """Hold new changes while the service is rolled back, or has yet to prove its latest update.
 
-    Swarm rolls back only to the previous spec, so that spec must be one that works. A rollback, or
-    a change that replaces a possible cause of a failure, goes first.
+    Swarm can roll back only to the previous spec, so that spec must be one that works. A rollback
+    goes first, and so does a change that replaces a version which may be causing a failure.
     """
     rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
@@ -125,9 +125,11 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
 
 
 def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold all changes until the open rollout is proved, unless an urgent change interrupts it.
+    """Hold the service's pending changes until it has proved the version that it got last.
 
-    An interrupted rollout proves nothing, so all other changes then join the urgent update.
+    Hold nothing if one change is too urgent to wait, such as the replacement of an expiring
+    credential. That update restarts the tasks and spoils the proof anyway, so the other changes
+    join it. Also hold nothing if a change replaces the unproven version itself.
     """
     open_secrets = {change.secret for change in rollout.status.changes}
     if any(binding.name in open_secrets for binding in rollout.ready):
@@ -150,9 +152,10 @@ def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
 
 
 def _urgent_suspects_first(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the other changes, so that a suspect which the service may need is tried at once.
+    """Hold the service's other changes if it urgently needs to try a suspect version.
 
-    That applies if the service may never recover without the suspect.
+    A suspect is urgent if the service may never recover without it, as when its present credential
+    has expired.
     """
     ready = case.rollout.ready
     if not any(binding.alone and is_exempt_from(Gate.HEALTH, binding) for binding in ready):
@@ -174,9 +177,10 @@ def _has_same_bytes_as_earlier(binding: Binding) -> bool:
 
 
 def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold each suspect that is not urgent until it can be tried alone on a healthy service.
+    """Hold suspect versions so that the service tries one at a time, and only while healthy.
 
-    Any other try would prove nothing. Changes that are not suspects go first.
+    Any other try would not show whether the suspect caused the failure. Changes that are not
+    suspects go first. An urgent suspect is not held.
     """
     rollout = case.rollout
     suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
@@ -201,10 +205,11 @@ def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
-    """Return whether several suspects each replace a version that may be bad too.
+    """Return whether the service must get several suspect versions in one update.
 
-    Each suspect may have failed only because another secret was still on its bad version, so no try
-    alone can succeed. A suspect that stays in the spec for lack of a rollback target counts too.
+    That is so if each of them replaces a version that may be bad too. Say that `db_v2` and `tls_v2`
+    replace the bad `db_v1` and `tls_v1`. Tried alone, each would fail because of the other secret.
+    A suspect that stays in the spec for lack of a rollback target counts as one of the several.
     """
     kept = [
         binding
@@ -225,7 +230,10 @@ def _has_doubtful_version(binding: Binding) -> bool:
 
 
 def _hold_for_rollback_lease_lookup(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the update until a second lookup shows whether a rollback target's lease is gone."""
+    """Hold the update while it is unclear whether the credential to roll back to still exists.
+
+    One lookup in Vault suggests that its lease is gone, and a second lookup will decide.
+    """
     ready = case.rollout.ready
     for doubt in _unconfirmed_rollback_leases(ready):
         for binding in ready:
@@ -233,7 +241,10 @@ def _hold_for_rollback_lease_lookup(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _unconfirmed_rollback_leases(ready: Sequence[Binding]) -> Iterator[Hold]:
-    """Yield the hold of each rollback target whose lease seems gone, pending a second lookup."""
+    """Yield a hold for each credential that a rollback would restore, but whose lease seems gone.
+
+    The hold lasts until a second lookup in Vault decides.
+    """
     for binding in ready:
         if not (binding.is_rollback and binding.swap):
             continue
@@ -244,7 +255,10 @@ def _unconfirmed_rollback_leases(ready: Sequence[Binding]) -> Iterator[Hold]:
 
 
 def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the update briefly if a new version or an operator's request is about to join it."""
+    """Hold the service's update briefly if another change is about to become part of it.
+
+    That change may come from a new version, a lost credential, or an operator's request.
+    """
     rollout = case.rollout
     if rollout.rolls_back:
         # A rollback waits only for a new version of its own secret, which may make it needless.
@@ -267,7 +281,11 @@ def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _is_being_created(binding: Binding, context: Context) -> bool:
-    """Return whether a version is created in this cycle, or is new and awaits its lease lookup."""
+    """Return whether the secret is about to have a new version that services can get.
+
+    Either this cycle creates the version, or it was just created and Vault has yet to confirm its
+    lease.
+    """
     version, target = binding.wanted, binding.target
     if target.create is not None:
         return True
@@ -281,7 +299,9 @@ def _is_being_created(binding: Binding, context: Context) -> bool:
 
 
 def _hold_for_settle_time(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the changes for ``settle`` seconds after the latest, so that more can join them.
+    """Hold the service's changes until no new one has arrived for ``rollout.settle`` seconds.
+
+    Changes that arrive close together then share one update.
 
     The wait ends at most ``settle_max`` seconds after the first change.
     """

@@ -56,7 +56,10 @@ def hold_later_waves(
     users: Mapping[str, Sequence[ServiceRollout]],
     context: Context,
 ) -> None:
-    """Hold the changes that must wait for earlier waves; ``users`` are each secret's services."""
+    """Hold each service's changes until the earlier waves have baked on the new version.
+
+    ``users`` maps each secret's name to the services that use it.
+    """
     _hold_jobs_until_servers_pass(rollouts, users)
     backoffs = context.memory.backoffs
     refused = {service_id_in_key(key) for key, backoff in backoffs.items() if not backoff.passes}

@@ -148,11 +148,11 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
 
 
 def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether crashes after a scale-up may only mean that the database is still starting.
+    """Return whether crashes after a scale-up may only mean that a database is still starting.
 
-    That is so if Swarm still retries, and no task has crashed or been created after
-    ``DATABASE_START_GRACE``. A new task counts because it shows that its predecessor ended, which a
-    short task history may have forgotten.
+    The service gets a grace period, ``DATABASE_START_GRACE``, after the scale-up. Return True if
+    Swarm still retries, and no task has crashed or been created since that period ended. A new task
+    counts as a crash, because a short task history may have forgotten the task that it replaced.
     """
     if not version.is_rolling_to(rollout.service.id):
         return False  # the version came with a deploy, not before a scale-up

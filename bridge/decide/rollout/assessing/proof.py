@@ -50,11 +50,12 @@ def proved_version(
 def partly_proved_version(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
-    """Return the newest version if all servers have baked on it, but rollouts cannot prove it.
+    """Return the newest version if all servers have baked on it, but it cannot become good yet.
 
-    That is so if one of its files is used only by jobs, or by services without replicas or without
-    a node. It is also so if deploys keep replacing a service's tasks before they prove the version,
-    which goes on until the alias has the version. Otherwise return None.
+    There are two such cases. In the first, no task has tried one of the version's files, because
+    only jobs use it, or services without replicas or without a node. In the second, deploys keep
+    replacing a service's tasks before they prove the version, which goes on until the alias has the
+    version. In all other cases, return None.
     """
     newest = _newest_candidate(target, context)
     if newest is None:
@@ -106,7 +107,10 @@ def _has_untried_file(
 
 
 def _has_run_on_any_service(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bool:
-    """Return whether a server has run a version; a job counts only where there is no server."""
+    """Return whether at least one service has run with the version.
+
+    A job's successful run counts only if all of the secret's services are jobs.
+    """
     servers = [rollout for rollout in rollouts if not rollout.is_treated_as_job]
     if servers:
         placed = (server for server in servers if not is_untried_for_lack_of_node(server, version))

@@ -1,6 +1,6 @@
 """Derives the ``RolloutStatus`` of a service from its spec, tasks and records.
 
-The bridge never blocks on a rollout. It writes a roll record, a label on the version, before the
+The bridge never blocks on a rollout. It writes a rollout record, a label on the version, before the
 update. That record, and so the rollout, is *open* until the service has converged, baked and proved
 the version. Each cycle asks, in this order:
 
@@ -120,9 +120,10 @@ def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
 
 
 def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
-    """Hold all secrets of a service that changed while it was being read; return its status.
+    """Return the status of a service that changed while the bridge was reading it.
 
-    Its spec and its tasks may not match, so nothing is concluded from the tasks.
+    Its spec and its tasks may not match, so nothing is concluded from the tasks. Also hold all its
+    secrets until the next read.
     """
     now = rollout.context.now
     message = "the service has just changed, so the bridge checks it again in a moment"
@@ -192,7 +193,8 @@ def _resume_deferred(rollout: ServiceRollout, deferred: _Changes) -> RolloutStat
 def _is_unrecorded_rollback(rollout: ServiceRollout) -> bool:
     """Return whether a running update takes the service off a version that failed (I7).
 
-    A rollback to a hand-made secret, or to a version that is quarantined too, has no record.
+    This reads the service's previous spec, because some rollbacks have no rollout record: those to
+    a hand-made secret, or to a version that is quarantined too.
     """
     service = rollout.service
     if not rollout.updating or service.update in ROLLED_BACK or service.previous is None:
@@ -235,7 +237,7 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
 
 
 def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
-    """Return whether Swarm paused a deploy for a worker's normal exit, and so delays a rotation.
+    """Return whether a rotation is stuck because Swarm paused a deploy at a worker's normal exit.
 
     Until the deploy's update is resumed, no version bakes, and the former version remains a
     rollback target.
@@ -252,7 +254,7 @@ def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
 
 
 def _is_recovering(rollout: ServiceRollout) -> bool:
-    """Return whether the missing tasks are still starting, and are not overdue.
+    """Return whether the service lacks tasks only because new ones are starting, and not overdue.
 
     Swarm may report an update as completed before its tasks are up.
     """
@@ -263,7 +265,7 @@ def _is_recovering(rollout: ServiceRollout) -> bool:
 
 
 def _phase_at_rest(rollout: ServiceRollout) -> Phase:
-    """Return the phase of a service that has no open or deferred rollout, and no update."""
+    """Return the phase of a service that is not being updated, and has no rollout to finish."""
     bindings = rollout.bindings.values()
     if any(binding.is_rollback and not binding.swap for binding in bindings):
         return Phase.FAILED  # it must leave a version, and has no rollback target
@@ -303,9 +305,10 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
 
 
 def _without_already_baked(rollout: ServiceRollout, changes: _Changes) -> list[SecretChange]:
-    """Leave out the changes that had baked, but were not yet proved, when a later update came.
+    """Return ``changes`` without those that had finished their bake before the latest update.
 
-    The later update is the likelier cause of a failure, so it is rolled back first. The changes
+    Such a change is still open because its proof takes longer than the bake. If the service now
+    fails, the latest update is the likelier cause, so that one is rolled back first. The changes
     left out get a verdict if the service still fails after that.
     """
     settings = rollout.context.rollout
@@ -438,9 +441,10 @@ def _exits_message(rollout: ServiceRollout) -> str:
 def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the rollout goes on although one of its new tasks has died.
 
-    That is so if the service got the version at 0 replicas, and these are its first tasks. It is
-    also so once the service has baked again, if the changed versions are proven, or if one of them
-    is being retried for lack of a verdict.
+    It goes on if the service got the version at 0 replicas, and these are its first tasks.
+
+    It also goes on if the service has recovered and baked since, in two cases: all changed versions
+    were already proven, or one is being retried because its earlier failure led to no verdict.
     """
     if any(change.record.untried for change in changes):
         # It was just scaled up, and its database may be starting too. Repeated crashes make the
@@ -481,10 +485,10 @@ def _record_blocked(
 
 
 def _may_be_rollback_of_blocked(rollout: ServiceRollout, change: SecretChange) -> bool:
-    """Return whether the change may be the rollback from another version's blocked rollout.
+    """Return whether the change may be a rollback from a version whose tasks could not start.
 
-    That is so if the service's latest blocked rollout is of another version, and is not being
-    retried.
+    That is so if the latest rollout that could not start tasks on this service was of another
+    version, and is not being retried.
     """
     latest = records.latest_blocked_rollout(rollout)
     if latest is None:
@@ -504,7 +508,10 @@ def _rollback_helps(service: Service, change: SecretChange, hindrance: StartObst
 
 
 def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) -> RolloutStatus:
-    """Report a converged rollout, and close its records once the bake has finished."""
+    """Report that all tasks run the new versions, and are baking or have baked.
+
+    Once ``baked_at`` has passed, mark the rollout record of each change as done.
+    """
     now, settled_at = rollout.context.now, rollout.observed.settled_at
     for change in changes:
         if baked_at <= now:

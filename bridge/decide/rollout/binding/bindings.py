@@ -102,7 +102,10 @@ class Binding:
 
     @property
     def is_rollback(self) -> bool:
-        """Whether the service must leave a version that is quarantined or blocked."""
+        """Whether the service must be rolled back from its present version.
+
+        That version is quarantined, or tasks with it cannot start.
+        """
         return bool(self.back)
 
     @property
@@ -124,7 +127,10 @@ class Binding:
 
     @property
     def urgent(self) -> str:
-        """The released form of ``expiry_reason``: empty instead of None."""
+        """The reason why the service must leave its credential now; empty if it need not.
+
+        Kept for programs that call it. New code uses ``expiry_reason``.
+        """
         return self.expiry_reason or ""
 
     @property
@@ -174,7 +180,7 @@ class Binding:
     def cannot_wait(self) -> bool:
         """Whether the service fails, or soon will, without this change.
 
-        Kept for programs that call it. The gates ask ``exemptions.is_exempt_from``.
+        Kept for external programs. The bridge itself uses ``exemptions.is_exempt_from``.
         """
         return self.is_rollback or self.is_expiring or self.has_lost_file
 
@@ -214,7 +220,7 @@ class Binding:
 def bindings_by_service(
     targets: Sequence[SecretTarget], apply_fields: frozenset[str], context: Context
 ) -> dict[str, dict[str, Binding]]:
-    """Bind each secret to the services that are listed for it, or that refer to it.
+    """Return a binding for each secret and each service that is listed for it or refers to it.
 
     Args:
         apply_fields: Names of the secrets whose changed file fields are applied at once.
@@ -311,10 +317,11 @@ def _hold_if_guard_forbids(
 def _with_repair(
     binding: Binding, files: ServiceFiles, entries: tuple[FileFields, ...], context: Context
 ) -> Binding:
-    """Return the binding of a broken spec, with the change that repairs the spec.
+    """Return the binding of a service whose spec is broken, with a repair added.
 
-    If the wanted version is itself a repair, set ``is_repair``. Otherwise set ``repair`` to a
-    change to the last good version, if there is one, for the case that the wanted version is held.
+    If the change to the wanted version already repairs the spec, set ``is_repair``. Otherwise store
+    a change to the last good version, if there is one, in ``repair``. That fallback is used if the
+    wanted version is held.
     """
     current, wanted, swarm = binding.current, binding.wanted, context.swarm
     if (
@@ -338,10 +345,10 @@ def _with_repair(
 
 
 def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context) -> Binding:
-    """Return the binding with the retry of a failed version that may end the service's outage.
+    """Return the binding with a retry added, if a version that failed may end the service's outage.
 
-    If that version is the wanted one, set ``should_retry_as_repair``. Otherwise put the retry into
-    ``repair``, for the case that the wanted version is held.
+    If that version is the wanted one, set ``may_end_outage``. Otherwise store the retry in
+    ``repair``, a fallback that is used if the wanted version is held.
     """
     service, target = binding.service, binding.target
     if binding.is_rollback or binding.repair:
@@ -364,7 +371,7 @@ def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context)
 
 
 def _may_get_other_version(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a broken service may get a version other than the wanted one."""
+    """Return whether a broken service may get ``version`` while its newer version is held."""
     if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
     if binding.is_expiring and version.id in binding.target.urgent:
@@ -434,10 +441,11 @@ def _bind(
 def _prefers_current_to_wanted(
     current: SecretVersion, wanted: SecretVersion | None, target: SecretTarget, service: Service
 ) -> bool:
-    """Return whether ``current`` takes the place of ``wanted`` as the service's wanted version.
+    """Return whether the service should keep the version in its spec, rather than get ``wanted``.
 
-    That is so while ``current`` is a suspect that is being tried alone. It is also so if ``wanted``
-    is outdated itself, because an adoption has quarantined a newer version for the service.
+    It keeps ``current`` while that is a suspect which is being tried alone. It also keeps
+    ``current`` if an adoption has set aside a version newer than ``wanted`` for this service: an
+    update would then only lead to another outdated version.
     """
     if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
         return True  # any write would replace the suspect's one try
@@ -466,7 +474,7 @@ def _has_only_version(
 
 
 def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
-    """Return a binding without a change if the wanted version is withheld (I15).
+    """Return a binding that leaves the service as it is, if ``wanted`` is withheld (I15).
 
     Return None if the version is not withheld, or if the service already has the files that it
     needs from that version.
@@ -540,10 +548,12 @@ def _missing_file_message(files: ServiceFiles, version: SecretVersion) -> str:
 
 
 def _must_not_move_to(binding: Binding, wanted: SecretVersion) -> bool:
-    """Return whether the service keeps its current version instead of getting ``wanted``.
+    """Return whether the service must keep its present version instead of getting ``wanted``.
 
-    Only a quarantine or a block sends a service to an older version. After a restore of Vault, an
-    older value may have been revoked long ago.
+    It must while its present version is a suspect that awaits its verdict. It also must if
+    ``wanted`` is older, as after a restore of Vault, since an older value may have been revoked
+    long ago. A service goes to an older version only if its own is quarantined, or its tasks cannot
+    start.
     """
     current = binding.current
     if current and current in binding.target.mirrors:
@@ -641,9 +651,10 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
 
 
 def _templating_warning(binding: Binding, version: SecretVersion | None, swarm: SwarmView) -> str:
-    """Return a warning if a plain file will replace a template; otherwise an empty string.
+    """Return a warning if the service will get a plain file in place of a templated Docker secret.
 
-    ``version`` is None if the next version has not been created yet.
+    Otherwise return an empty string. ``version`` is the version that the service will get, or None
+    if that has not been created yet.
     """
     created = swarm.secret_by_id.get(version.id) if version else None
     driver = (created or binding.target.secret.content).template_driver

@@ -19,7 +19,10 @@ def why_service_gets_secret(binding: Binding) -> AskedBy:
 
 
 def steps_for_restored_file(binding: Binding) -> Steps:
-    """Return the advice for both ways out: keep the secret in deploys, or remove it for good."""
+    """Return the advice for a secret that deploys keep removing and the bridge keeps restoring.
+
+    The operator can either add the secret to the stack file, or take it from the service for good.
+    """
     first, *others = _steps_to_take_away(binding)
     take_away = (replace(first, when="the service is to lose the secret", then=False), *others)
     if not binding.service.stack:

@@ -1,7 +1,7 @@
 """Chooses the rollback target for a service that must leave its version.
 
-Say that `api` was rolled from `db_v1` to `db_v2`, and fails. The roll record on `db_v2` holds the
-former references, the baseline, so `api` returns to `db_v1`. Swarm's PreviousSpec is not used:
+Say that `api` was rolled from `db_v1` to `db_v2`, and fails. The rollout record on `db_v2` holds
+the former references, the baseline, so `api` returns to `db_v1`. Swarm's PreviousSpec is not used:
 Swarm's own rollback clears it, and any write replaces it.
 
 A retired or expired credential is never a rollback target, nor is a version that was destroyed or
@@ -47,7 +47,9 @@ References = tuple[Mapping[str, Any], ...]
 
 @dataclass(frozen=True, slots=True)
 class Rollback:
-    """A rollback that is due. Without ``version`` and ``restore`` the service has nowhere to go.
+    """A rollback that a service needs, with its reason and its target.
+
+    If both ``version`` and ``restore`` are None, there is nothing to roll back to.
 
     Attributes:
         why: The reason why the service must leave its version.
@@ -141,10 +143,10 @@ def _restorable_references(recorded: References, case: _RollbackInput) -> Refere
 
 
 def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
-    """Return the reference, redirected to a copy of the bytes if its Docker secret was removed.
+    """Return the secret reference, pointed at an identical Docker secret if its own was removed.
 
-    The copy is the version's own Docker secret if an alias was switched, and the alias if the
-    version was removed.
+    A reference to an alias that has since been switched gets the version that the alias held. A
+    reference to a removed version gets the alias that still holds its value.
     """
     secret_id = reference["SecretID"]
     version = swarm.version_by_id.get(reference.get(VERSION_ID_KEY, secret_id))
@@ -158,18 +160,20 @@ def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mappi
 
 
 def _baseline_missing_in_vault(case: _RollbackInput) -> References | None:
-    """Choose a baseline that Vault has lost to a restore, or that came from a former path.
+    """Return the baseline as the rollback target if Vault no longer has its versions; else None.
 
-    The older versions that Vault does have may have been revoked long ago.
+    That happens after a restore of Vault, or after the secret's path has changed. The baseline is
+    then safer than the older versions that Vault does have, which may have been revoked long ago.
     """
     baseline, gone = _usable_baseline(case), {version.id for version in case.target.others}
     return baseline if baseline and referenced_version_ids(baseline) <= gone else None
 
 
 def _running_version(case: _RollbackInput) -> SecretVersion | None:
-    """Choose an older version that tasks still run on.
+    """Return an older version that some tasks still run, as the rollback target; else None.
 
-    The rollout is blocked, so the new tasks that any other version needs could not start.
+    This is for a service whose new tasks cannot start. A rollback to any other version would need
+    new tasks too.
     """
     tasks = case.swarm.tasks_by_service.get(case.service_id, ())
     for version in case.older_usable_versions():
@@ -184,7 +188,11 @@ def _baseline_version(case: _RollbackInput) -> SecretVersion | None:
 
 
 def _older_version(case: _RollbackInput) -> SecretVersion | None:
-    """Choose the best older version if the baseline is unusable, or lacks the file."""
+    """Return the best older version as the rollback target, if the baseline cannot serve.
+
+    The baseline cannot serve if it is unusable, or if it lacks a file that the service has had
+    before. Otherwise return None.
+    """
     service_id, baseline = case.service_id, _usable_baseline(case)
     if baseline:
         return None
@@ -204,10 +212,10 @@ def _newest_allowed(case: _RollbackInput) -> SecretVersion | None:
 
 
 def _good_version_service_failed_on(case: _RollbackInput) -> SecretVersion | None:
-    """Choose a good version whose failure was blamed on the service, not on the version.
+    """Return, as the rollback target, a good version on which the service failed by its own fault.
 
     This is needed when Swarm takes the bridge's rollback for a failed update, and returns the
-    service to the version that failed first.
+    service to the version that failed first. Return None if there is no such version.
     """
     current = case.current
     mark = current.quarantine_for(case.service_id)
@@ -275,7 +283,7 @@ def rollback_target(
 def _quarantine_to_follow(
     current: SecretVersion, service: Service, target: SecretTarget
 ) -> Quarantine | None:
-    """Return the quarantine because of which a service must leave its version, if any."""
+    """Return the quarantine that forces the service to leave its present version, if any."""
     mark = current.quarantine_for(service.id)
     if mark and current.id in target.ids_quarantined_by_adoption(service.id):
         return None  # somebody has given the service this version on purpose
@@ -285,7 +293,8 @@ def _quarantine_to_follow(
 def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> bool:
     """Return whether a rollback moves running tasks to a credential that is about to expire.
 
-    One node may lack the room or the image, while the others work on the new credential.
+    Tasks may be running although the rollout is stuck: one node may lack the room or the image,
+    while the tasks on the others work with the new credential.
     """
     if rollback.version is None or rollback.version.id not in case.target.urgent:
         return False
@@ -378,7 +387,7 @@ def no_rollback_target_message(
 def steps_without_rollback_target(
     service: Service, target: SecretTarget, current: SecretVersion
 ) -> Steps:
-    """Return the steps for a service that must leave its version, and has no rollback target."""
+    """Return the advice for a service that must leave its version, and has no rollback target."""
     remedies = USUAL_STEPS[Reason.NO_WAY_BACK]
     if may_fail_on_any_version(service.id, target, current):
         # Another value would restart the other services, and end the same way.
@@ -419,9 +428,10 @@ def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> Se
 
 
 def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Step | None:
-    """Return the advice to undo an operator's rollback with `rollback --to` the former version.
+    """Return the advice to undo an operator's rollback by running `rollback --to`.
 
-    That advice is needed if `resume` would also release a newer version. Otherwise return None.
+    The usual advice is `resume`, but that may also let a newer version roll out. `rollback --to`
+    returns only to the version from before the rollback. Return None if `resume` is enough.
     """
     good = (v for v in target.rolled_back if v.is_rollout_complete and not target.why_withheld(v))
     former = target.version_before_rollback(service_id) or next(good, None)
@@ -436,7 +446,7 @@ def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Ste
 
 
 def steps_to_undo_rollback(target: SecretTarget, service_id: str) -> Steps:
-    """Return the steps that undo an operator's rollback, if there was one."""
+    """Return the advice on how to undo an operator's rollback, if there was one."""
     if step := step_to_restore_former_version(target, service_id):
         return (step,)
     for version in target.mirrors:

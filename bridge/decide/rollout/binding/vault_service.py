@@ -44,7 +44,10 @@ _STEPS = (
 
 
 def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[Annotate]:
-    """Label each version that is being tried on a Vault server while Vault does not answer."""
+    """Yield labels that record that Vault stopped answering during a rollout to its own service.
+
+    Each label goes on a version that the Vault service is trying, or has just failed on.
+    """
     for service, bindings in _vault_services(bound, context):
         if not any(_is_vault_unreachable(binding, context) for binding in bindings.values()):
             continue
@@ -61,7 +64,10 @@ def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[
 def hold_vault_service_after_seal(
     bound: _BindingsByService, context: Context
 ) -> dict[str, dict[str, Binding]]:
-    """Return the bindings, with holds added, of each Vault service that a rollout has sealed."""
+    """Hold further updates of each Vault server that a failed rollout has left sealed.
+
+    Return the bindings of those services with the holds added, by service id and then by secret.
+    """
     held = {}
     for service, bindings in _vault_services(bound, context):
         versions = (
@@ -103,10 +109,11 @@ def _is_being_tried(version: SecretVersion, service: Service, context: Context) 
 
 
 def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
-    """Return the binding with a hold, since any update would restart Vault and seal it again.
+    """Return a Vault server's binding with a hold, since an update would restart and seal it.
 
-    Even the replacement of an expiring credential is held. A rollback, the repair of a lost file,
-    and a later ``rotate`` are not.
+    ``sealing`` is the version whose failed rollout sealed Vault before. Even the replacement of an
+    expiring credential is held. A rollback, the repair of a lost file, and a later ``rotate`` are
+    not.
     """
     if binding.is_rollback or binding.has_lost_file:
         return binding  # Vault may not start at all without this change
@@ -126,7 +133,10 @@ def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
 
 
 def _was_rotate_requested_after_failure(binding: Binding, sealing: SecretVersion) -> bool:
-    """Return whether the change answers a ``rotate`` that came after the failure."""
+    """Return whether an operator requested this change with `rotate`, after ``sealing`` failed.
+
+    ``sealing`` is the version whose failed rollout sealed Vault.
+    """
     request = binding.wanted.asked if binding.swap and binding.wanted else None
     if request is None or request.do != RequestCommand.ROTATE:
         return False

@@ -1,7 +1,7 @@
 """Writes and drops the labels in which a version stores the state of its rollouts.
 
-- A *roll record* is written before a service's update, and holds the baseline. It is *open* until
-  the service has baked and proved the version, and is then *closed*.
+- A *rollout record* is written before a service's update, and holds the baseline. It is *open*
+  until the service has baked and proved the version, and is then *closed*.
 - A *quarantine* keeps the version from one service, or from all.
 - A *block* says that the new tasks could not start. The rollout is retried with backoff.
 """
@@ -55,7 +55,7 @@ REASON_BY_QUARANTINE_CAUSE = {
 def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     """Yield the label writes that must precede the service's next update (I10).
 
-    A roll record that is already stored with the same content is not written again.
+    A rollout record that is already stored with the same content is not written again.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     latest = latest_blocked_rollout(rollout)
@@ -93,9 +93,10 @@ def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
 def _tries_including_this_one(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion
 ) -> UndecidedTries | None:
-    """Return the version's ``UndecidedTries``, counting the retry that this update begins.
+    """Return the record of how often the service has retried a version that has no verdict.
 
-    If the update is no retry for lack of a verdict, return the stored tries unchanged.
+    If this update is such a retry, count it too. Otherwise return the stored record unchanged, or
+    None if there is none.
     """
     service = rollout.service
     tries = version.tries_on(service.id)
@@ -111,9 +112,10 @@ def _tries_including_this_one(
 
 
 def is_retry_of_blocked_rollout(binding: Binding) -> bool:
-    """Return whether a change counts as retrying the service's blocked rollout.
+    """Return whether a change counts as a retry after the service's new tasks could not start.
 
-    Every change does, except a rollback, and a repair that was not itself blocked.
+    Every change does, with two exceptions: a rollback, and a repair with a version whose own tasks
+    have not failed to start.
     """
     if not is_exempt_from(Gate.BLOCKED, binding):
         return True
@@ -123,7 +125,7 @@ def is_retry_of_blocked_rollout(binding: Binding) -> bool:
 
 
 def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> RollRecord | None:
-    """Return the roll record of a version that the service has yet to prove; otherwise None.
+    """Return the rollout record of a version that the service has yet to prove; otherwise None.
 
     A version that the service proves in this cycle counts as proved.
     """
@@ -139,7 +141,10 @@ def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> 
 def _new_record(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float, uptime: int
 ) -> RollRecord:
-    """Return the roll record for the service's next update.
+    """Return the rollout record for the service's next update.
+
+    ``run`` is how many seconds a worker's run usually takes, or 0. ``uptime`` is the longest time
+    that a task is known to have stayed up.
 
     If the update replaces an unproven version, the record normally keeps the baseline from that
     version's rollout.
@@ -178,9 +183,11 @@ def _new_record(
 
 
 def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
-    """Return whether the next rollout keeps the baseline in this unproven version's ``record``.
+    """Return whether the rollout that replaces an unproven version takes over its baseline.
 
-    Otherwise the version itself becomes the baseline.
+    Say that a service went from v1 to v2, and gets v3 before it has proved v2. True means that a
+    failure of v3 leads back to v1, the baseline in ``record``. False means that it leads back to
+    v2.
     """
     if record.back:
         return False
@@ -256,7 +263,7 @@ def has_lost_wanted_version(binding: Binding) -> bool:
 
 
 def reopen_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
-    """Reopen the roll record of a service that was updated at 0 replicas, and now has tasks."""
+    """Reopen the rollout record of a service that was updated at 0 replicas, and now has tasks."""
     service, version = rollout.service, change.version
     record = replace(change.record, at=timestamp(rollout.context.now), done="", unhealthy=False)
     record = replace(
@@ -296,7 +303,7 @@ def close_record(rollout: ServiceRollout, change: SecretChange) -> None:
 
 
 def record_skipped_rollouts(rollout: ServiceRollout) -> None:
-    """Record a rollout as done without an update if the service already has the same bytes."""
+    """Mark a rollout as done, with no update, if the service already has the version's value."""
     service, at = rollout.service, timestamp(rollout.context.now)
     for version in rollout.versions:
         if not version.unchanged or service.id in version.records:
@@ -311,9 +318,10 @@ def record_skipped_rollouts(rollout: ServiceRollout) -> None:
 
 
 def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
-    """Note in the roll record that deploys keep replacing the new tasks before they are up.
+    """Note in the rollout record that deploys keep replacing the new tasks before they are up.
 
-    Only the leader has watched that happen, so `status` needs the label to know it.
+    Only the leading bridge has seen that happen, so the `status` command must read it from the
+    record.
     """
     record = version.open_record(rollout.service.id)
     if record and not record.starts_in_vain:
@@ -327,7 +335,7 @@ def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> No
 def drop_record_to_retry(
     rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str
 ) -> None:
-    """Drop the service's roll record, so that the version is rolled out to it again."""
+    """Drop the service's rollout record, so that the version is rolled out to it again."""
     drop = frozenset({ROLL + rollout.service.id})
     rollout.notes.append(Annotate.for_version(version, reason=reason, why=why, drop=drop))
 
@@ -345,9 +353,10 @@ def quarantine(
     """Quarantine a version for the service, or with ``everywhere`` for all services.
 
     Args:
-        undecided: Whether the version may be tried again. A credential that the bridge can replace
-            with a new one is not.
-        late: See ``UndecidedTries.is_late``.
+        undecided: Whether the version may be tried again. This is ignored for a credential that the
+            bridge can replace with a new one.
+        late: Whether the service failed on its former version only long after the rollback. The
+            version is then not retried while the service is healthy.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
@@ -397,7 +406,7 @@ def make_quarantine_final(
 
 
 def lift_manual_rollback_quarantine(rollout: ServiceRollout, version: SecretVersion) -> None:
-    """Lift the quarantine from `docker service rollback`, after a second rollback undid it."""
+    """Lift the quarantine from a `docker service rollback` that a second rollback has undone."""
     why = f"an operator rolled {rollout.service.name} forward to it again"
     lift_quarantine(rollout, version, why)
 
@@ -448,7 +457,10 @@ def mark_blocked(
 
 
 def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, BlockedRollout] | None:
-    """Return the version and the label of the service's latest blocked rollout; else None."""
+    """Return the service's latest rollout whose tasks could not start; None if there is none.
+
+    The result is the version, and the content of its ``blocked`` label.
+    """
     blocks = [
         (version, mark)
         for binding in rollout.bindings.values()
@@ -461,7 +473,8 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
 def unblocking_fingerprint(rollout: ServiceRollout) -> str:
     """Return a hash of the nodes, the service's spec and its entries in the configuration.
 
-    If the hash changes, blocked tasks may be able to start, so the rollout is retried sooner.
+    If the hash changes, tasks that could not start may now be able to, so their rollout is retried
+    sooner.
     """
     service = rollout.service
     mappings = (m for binding in rollout.bindings.values() for m in binding.target.secret.services)
@@ -495,7 +508,7 @@ def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -
 def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
     """Return when the service last finished a bake on a version in its spec; else None.
 
-    The time is the end of the second that the label gives. Kept for programs that call it.
+    Labels store whole seconds, so one second is added. Kept for external programs.
     """
     times = []
     for version in rollout.versions:
@@ -508,7 +521,7 @@ def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
 def drop_abandoned_records(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Drop the open roll records of abandoned rollouts, which nothing would ever close."""
+    """Drop the open rollout records that no service needs any more; they would never close."""
     if context.swarm.has_unparsed_objects:
         return  # an unreadable service may still need its record
     for version in target.all_versions:
@@ -526,7 +539,7 @@ def drop_abandoned_records(
 
 
 def _needs_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
-    """Return whether a service still needs its open roll record on a version.
+    """Return whether a service still needs its open rollout record on a version.
 
     It does while it has the version or should get it. The record also stays while Swarm may roll
     back to the version, because the bridge could not judge that rollback without it.
@@ -543,7 +556,11 @@ def _needs_record(service: Service, version: SecretVersion, target: SecretTarget
 def drop_obsolete_blocks(
     target: SecretTarget, rollouts: Sequence[ServiceRollout]
 ) -> Iterator[Annotate]:
-    """Drop the ``blocked`` labels of services that have since baked, or have a newer block."""
+    """Drop the outdated ``blocked`` labels, which say that a service's tasks could not start.
+
+    A label is outdated once the service has baked on that version or a newer one, or once a newer
+    version has the same label.
+    """
     for version in target.all_versions:
         if not version.blocks:
             continue

@@ -67,7 +67,7 @@ def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) ->
 
 
 def steps_to_restart(rollout: ServiceRollout) -> Steps:
-    """Return the advice to restart a service that Swarm has given up on; otherwise no steps."""
+    """Return the advice to restart a service that Swarm has given up on; empty if it has not."""
     if not rollout.history.has_swarm_given_up():
         return ()
     inspect, logs, correct, *others = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
@@ -95,14 +95,17 @@ def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRo
 
 
 def is_retry_without_verdict(binding: Binding) -> bool:
-    """Return whether a change retries, alone, a version whose failure has led to no verdict."""
+    """Return whether a change retries a version whose earlier failure led to no verdict.
+
+    In such a retry, the version is tried alone.
+    """
     if not (binding.alone and binding.wanted):
         return False
     return binding.may_end_outage or binding.wanted.is_undecided_for(binding.service.id)
 
 
 def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold each retry of a version without a verdict until that retry is due."""
+    """Hold the retries that are not yet due, of versions whose failure led to no verdict."""
     tries = [
         b
         for b in rollout.ready
@@ -133,15 +136,16 @@ def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> 
 
 
 def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
-    """Return whether the version may no longer be retried while the service is healthy."""
+    """Return whether a failed version has used up the retries that it gets on a healthy service."""
     tries = version.tries_on(rollout.service.id)
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
 
 def _outage_retries_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
-    """Return which of the ``repairs`` a service that is down tries now; none if no try is due.
+    """Return which failed versions a service that is down retries now; empty if no retry is due.
 
-    Successive tries take all the versions together, then each version alone, and so on in turn.
+    ``repairs`` are the changes that may end the outage. With two of them, A and B, successive
+    retries take A and B together, then A alone, then B alone, and start over.
     """
     now = rollout.context.now
     if not repairs or now < _earliest_next_try(rollout, repairs[0]):
@@ -170,7 +174,7 @@ def _outage_retries_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> 
 
 
 def _was_rollback_undone_since_try(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether this rollback was sent after the latest try, and Swarm has undone it.
+    """Return whether Swarm has undone a rollback that the bridge sent after the latest retry.
 
     The rollback is then due again, but need not come before the next try.
     """
@@ -212,7 +216,7 @@ def _earliest_next_try(rollout: ServiceRollout, binding: Binding) -> float:
 
 
 def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
-    """Return the time of the next try, provided that the tasks stay as they are.
+    """Return when the service will next retry a failed version, if its tasks stay as they are.
 
     Return None if that time has passed, or if missing tasks must come up first.
     """
@@ -226,7 +230,7 @@ def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
 
 
 def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
-    """Return the message that says when a version without a verdict is tried again."""
+    """Return the message that says when a version that failed without a verdict is retried."""
     name = rollout.service.name
     wanted = binding.wanted.name if binding.wanted else "the version"
     at = _next_try_at(rollout, binding)
@@ -256,10 +260,11 @@ def swarm_undid_rollback(binding: Binding) -> bool:
 
 
 def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether new tasks are trying a version without a verdict, whose rollback is due.
+    """Return whether new tasks are giving a failed version another try before its rollback.
 
-    That happens if Swarm has undone the rollback, or if another secret's new version has reached
-    the failing service since.
+    This concerns a version whose failure has no verdict yet. It gets such a try if Swarm has undone
+    the rollback, or if the failing service has since got another secret's new version, which may be
+    the cure.
     """
     if swarm_undid_rollback(binding):
         return True
@@ -278,7 +283,10 @@ def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> 
 
 
 def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) -> Hold | None:
-    """Hold the rollback from a version that new tasks are trying, until another task fails."""
+    """Hold a rollback while new tasks give the failed version another try.
+
+    The hold ends when another task fails.
+    """
     service, current, wanted = rollout.service, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
         return None
@@ -315,9 +323,10 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
 
 
 def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
-    """Return the action that resumes a paused try or rollback whose tasks have all stayed up.
+    """Return the action that resumes an update which Swarm paused, once all tasks have stayed up.
 
-    No version can bake while Swarm's update is paused. Return None if there is nothing to resume.
+    This applies to the retry of a failed version, and to the bridge's own rollback. No version can
+    bake while the update is paused. Return None if there is nothing to resume.
     """
     service, progress = rollout.service, rollout.observed.progress
     if service.update not in PAUSED or progress.lacks_tasks or progress.others:

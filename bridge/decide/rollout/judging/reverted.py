@@ -83,10 +83,12 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
 def _changes_awaiting_credential(
     rollout: ServiceRollout, reverted: Sequence[SecretChange]
 ) -> list[SecretChange]:
-    """Return the open rollouts of other secrets that are judged along with Swarm's rollback.
+    """Return the service's other open rollouts that must get a verdict after Swarm's rollback.
 
-    Their verdict was waiting for an invalid credential to be replaced, and that has now been tried.
-    Swarm's rollback restores the invalid credential, which would otherwise excuse them for ever.
+    Say that tasks fail on `tls_v2` while their database credential is invalid. The verdict on
+    `tls_v2` waits until that credential is replaced. If the replacement fails too, Swarm's rollback
+    restores the invalid credential, and the verdict would wait for ever. So `tls_v2` is judged
+    together with ``reverted``, the changes that Swarm has rolled back.
     """
     if not any(rollout.bindings[change.secret].has_invalid_credential for change in reverted):
         return []
@@ -100,9 +102,10 @@ def _changes_awaiting_credential(
 
 
 def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
-    """Judge the rollouts that a deploy has undone by naming the alias.
+    """Judge the rollouts that a deploy has undone by putting the service back on the alias.
 
-    The deploy itself blames no version; two tasks that exited on the version do.
+    The deploy itself is no evidence against a version. The rollout has failed only if at least two
+    tasks exited unexpectedly on the version.
     """
     if not any(binding.on_alias for binding in rollout.bindings.values()):
         return
@@ -161,10 +164,11 @@ def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool
 
 
 def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange) -> None:
-    """Close, keep or drop the roll record of a rollout that a deploy has undone.
+    """Finish, continue or restart a rollout that a deploy has undone.
 
-    The record is closed if the tasks have baked between deploys, and no further proof is needed. It
-    is dropped, so that the rollout starts again, unless a later proof or verdict needs it.
+    Finish it if the tasks have baked between deploys, and no further proof is needed. Keep its
+    record open if a later proof or verdict needs the record. Otherwise drop the record, so that the
+    rollout starts again.
     """
     service, version, context = rollout.service, change.version, rollout.context
     has_baked = has_baked_between_deploys(service, version, context)
@@ -228,9 +232,11 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
 
 
 def _deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the versions that a deploy may have given a service now on an adopted version.
+    """Return the versions that the service may have had from a deploy, without the bridge's record.
 
-    They are not in the spec, and have neither a roll record nor a quarantine for the service.
+    Only secrets for which the service now has an adopted version are considered. The versions
+    returned are not in the spec, and have neither a rollout record nor a quarantine for the
+    service.
     """
     service = rollout.service
     versions = []
@@ -275,7 +281,7 @@ def _was_in_previous_spec(
 
 
 def _skipped_versions(version: SecretVersion, rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the later versions that the service skipped, as they have this version's bytes."""
+    """Return the later versions that needed no update of the service, having the same value."""
     kept_ids = {file.id for file in version.files.values()}
     skipped = []
     for other in rollout.bindings[version.secret].target.mirrors:

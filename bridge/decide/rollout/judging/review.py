@@ -24,7 +24,11 @@ from bridge.model.text.times import parse_seconds
 
 
 def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
-    """Withdraw the verdicts on the versions that a service has left, or make them final."""
+    """Check the verdict on each version that the service was rolled back from.
+
+    If the service stays up on the former version, the verdict becomes final. If it fails there too,
+    the verdict is withdrawn.
+    """
     service = rollout.service
     if service.is_job:
         return  # no rollout can try a version on it
@@ -61,10 +65,11 @@ def _is_verdict_reviewable(
 
 
 def _blames_service_on_good_version(version: SecretVersion, mark: Quarantine) -> bool:
-    """Return whether the quarantine blames the service for failing on a good version.
+    """Return whether a good version is quarantined because the service itself seemed at fault.
 
-    Swarm's rollback leads to that quarantine, which may be as wrong as any verdict, and so is
-    reviewed too. Leased credentials are excepted.
+    ``mark`` is the quarantine. It arises when Swarm rolls back an update to a good version. Like
+    any verdict it may be wrong, so it is checked again after the rollback. Return False for a
+    leased credential.
     """
     return mark.by == QuarantineCause.SERVICE and version.is_rollout_complete and not version.leased
 
@@ -116,7 +121,10 @@ def _review_quarantine(
 
 
 def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout) -> bool:
-    """Return whether one of ``tasks`` has failed, and no later release of the service is why."""
+    """Return whether one of ``tasks`` has failed, unless a later release may be the cause.
+
+    ``mark`` is the quarantine of the version that failed first; releases since then count as later.
+    """
     history = rollout.history
     if mark.tries and not rollout.service.matches_template_hash(mark.tries.frame):
         return False
@@ -168,10 +176,10 @@ def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase
 
 
 def cancel_rollback(rollout: ServiceRollout) -> None:
-    """Cancel the rollback from each version without a verdict on which the service has baked.
+    """Cancel a pending rollback, because the service has baked on the failed version after all.
 
-    The former value may be revoked. Swarm would then undo each rollback, and each would stop
-    healthy tasks.
+    This applies to versions whose failure has no verdict yet. The former value may already be
+    revoked. Each rollback would then stop healthy tasks, only to be undone by Swarm.
     """
     service = rollout.service
     for version in rollout.versions:

@@ -45,7 +45,10 @@ from bridge.model.text.times import parse_seconds
 
 
 class BlamelessVerdict(Enum):
-    """The verdicts that do not blame a version. All others are values of ``QuarantineCause``."""
+    """The verdicts on a failed update that do not count against the version.
+
+    The other verdicts quarantine the version, and are values of ``QuarantineCause``.
+    """
 
     NODE_LOST = auto()
     NEVER_STARTED = auto()
@@ -168,10 +171,10 @@ def _was_unhealthy_before(failure: FailedUpdate, _: SecretVersion) -> bool:
 
 
 def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
-    """Return whether a task crashed on the baseline shortly before the update, or since.
+    """Return whether a task crashed on the former version, shortly before the update or since.
 
-    The roll record may call such a service healthy, because all tasks can be up between two
-    crashes.
+    The rollout record may still say that the service was healthy, because all tasks can be up
+    between two crashes.
     """
     for change in changes:
         baseline, since = (
@@ -237,7 +240,10 @@ VERDICT_RULES: Sequence[
 def verdict_for(
     failure: FailedUpdate, version: SecretVersion
 ) -> BlamelessVerdict | QuarantineCause:
-    """Return the verdict of the first rule that matches; if none does, the version has failed."""
+    """Return the verdict on one version of a failed update.
+
+    The first matching rule in ``VERDICT_RULES`` decides. If none matches, the version is to blame.
+    """
     for matches, outcome in VERDICT_RULES:
         if matches(failure, version):
             return outcome

@@ -45,7 +45,7 @@ TIME_FOR_VERDICT = 20.0
 
 
 def report_spec_findings(rollout: ServiceRollout, binding: Binding) -> None:
-    """Add the findings and notices that follow from the spec alone."""
+    """Report what the service's spec alone shows about one secret, such as a pending update."""
     name, files = binding.name, binding.files
     if files.changes and not binding.swap:
         message = f"{', '.join(files.changes)} with the next roll"
@@ -104,9 +104,10 @@ def report_unbaked_candidates(rollout: ServiceRollout) -> None:
 def report_crash_loop(rollout: ServiceRollout) -> None:
     """Report a crash loop that would otherwise look like a rollout in progress.
 
-    No version is blamed. An update with ``failure_action: continue`` goes on despite crashes, and a
-    service that was scaled up may have no rollback target. A command such as `status` also needs
-    this report, because it has not watched the tasks die, as the leader has.
+    No version is blamed. A loop can go on without a verdict: an update with ``failure_action:
+    continue`` proceeds despite crashes, and a service that was scaled up may have no rollback
+    target. The `status` command also needs this report because, unlike the leading bridge, it has
+    not watched the tasks die.
     """
     service, now = rollout.service, rollout.context.now
     if service.torn or service.update_would_rerun:
@@ -166,7 +167,7 @@ def report_swarm_gave_up(rollout: ServiceRollout) -> None:
 
 
 def report_down(rollout: ServiceRollout) -> None:
-    """Report a service that is down, on each secret that may be the cause."""
+    """Report that the service is down, in the status of each secret that may be the cause."""
     for name in _possible_causes(rollout):
         if rollout.failure_on(name) is None:
             reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
@@ -174,7 +175,7 @@ def report_down(rollout: ServiceRollout) -> None:
 
 
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
-    """Return whether the service only lacks tasks of lost nodes, which Swarm is replacing."""
+    """Return whether all missing tasks were on nodes that went down, and are being replaced."""
     observed, context = rollout.observed, rollout.context
     if not rollout.lacks_tasks_outside_update or observed.crashing:
         return False
@@ -214,7 +215,10 @@ def report_job_at_zero(rollout: ServiceRollout) -> None:
 
 
 def _is_forced_at_zero_replicas(job: Service, swarm: SwarmView) -> bool:
-    """Return whether somebody forces updates of a job that the bridge has updated at 0."""
+    """Return whether somebody has tried to start a job with `--force` while it is scaled to 0.
+
+    This applies only to a job that the bridge has updated while its count was 0.
+    """
     record = swarm.latest_record(job)
     if record is None or not record.untried or job.started_by_cronjob:
         return False
@@ -224,7 +228,7 @@ def _is_forced_at_zero_replicas(job: Service, swarm: SwarmView) -> bool:
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) -> None:
-    """Report the service as degraded on each secret that may be the cause.
+    """Report the service as degraded, in the status of each secret that may be the cause.
 
     Its other secrets only get a warning.
     """
@@ -401,10 +405,10 @@ def _adoption_message(binding: Binding, mark: Quarantine) -> str:
 
 
 def _steps_to_leave_unused_version(binding: Binding, former: str) -> Steps:
-    """Return the advice for leaving a version that was declared unused, and then rolled back to.
+    """Return the advice for a service that was rolled back to a version already declared unused.
 
-    Its value may be revoked. Tasks can stay up on a revoked value, so nothing else would warn of
-    that.
+    ``former`` is that version's name. Its value may be revoked. Tasks can stay up on a revoked
+    value, so nothing else would warn of that.
     """
     newest = binding.target.mirrors[0]
     if (
@@ -457,7 +461,7 @@ def _failure_message(
 
 
 def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
-    """Report a service that failed on the version to which an operator rolled back, and left it."""
+    """Report that an operator's rollback failed, so that the service has another version now."""
     target, current, service_id = binding.target, binding.current, rollout.service.id
     chosen = target.operator_rollback_target
     if chosen is None or current is None or chosen == current:

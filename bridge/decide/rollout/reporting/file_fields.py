@@ -46,10 +46,12 @@ def _refusal_reason(target: SecretTarget, swarm: SwarmView) -> str:
 def answer_file_field_requests(
     refusals: Mapping[str, str], users: Mapping[str, Sequence[ServiceRollout]], swarm: SwarmView
 ) -> Decision:
-    """Remove the finished requests, and record and report the refused ones.
+    """Close or refuse the operators' requests to apply changed file fields at once.
+
+    A finished request is removed. A refusal is recorded and reported.
 
     Args:
-        refusals: The result of ``open_file_field_requests``.
+        refusals: For each secret with a request, the reason to refuse it; empty if there is none.
         users: The services of each secret, by the secret's name.
     """
     notes, holds = [], []
@@ -70,7 +72,8 @@ def answer_file_field_requests(
 def _lacks_configured_fields(rollout: ServiceRollout, name: str) -> bool:
     """Return whether a service other than a job has yet to get the configured file fields.
 
-    An open rollout counts as a difference, because it may still be rolled back.
+    Also return True while its rollout of the secret ``name`` is open, because that may still be
+    rolled back.
     """
     is_open = any(change.secret == name for change in rollout.status.changes)
     return (

@@ -72,7 +72,7 @@ def report_failing_while_held(rollout: ServiceRollout) -> None:
 
 
 def withholds_update(hold: Hold) -> bool:
-    """Return whether a hold may keep an update from a service for long, as a pause does.
+    """Return whether a hold can delay a service's update for a long time, as a pause can.
 
     An operator can act on these holds, though some of them, such as a closed window, also end by
     themselves.

@@ -37,9 +37,10 @@ _Labels = list[tuple[SecretVersion, str]]
 
 
 def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate]]:
-    """Return since when the service has been down, and the writes of its ``no_task`` label.
+    """Return when the service went down, and the label writes that record its time without tasks.
 
-    The time is None if the service is not down, or has a running task again.
+    The time is None if the service is not down, or has a running task again. The label is
+    ``no_task``.
     """
     stored = versions_with_service_label(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
@@ -90,9 +91,11 @@ def start_overdue_at(rollout: ServiceRollout, since: float) -> float:
 def _next_gap_state(
     rollout: ServiceRollout, gap: TaskGap | None, runs_since: float | None
 ) -> TaskGap | None:
-    """Return the service's gap without a running task as of now; None if the service is up.
+    """Return the service's present period without a running task; None if the service is up.
 
-    The module's docstring has the table of transitions.
+    ``gap`` is the period that was stored earlier, if any. ``runs_since`` is when the oldest running
+    task started, or None if no task runs. The service counts as down once a task has failed or its
+    start is late, and until a task has run for ``RECOVERY_PERIOD``.
     """
     service, now = rollout.service, rollout.context.now
     if service.runs_to_completion or not service.desired_tasks or rollout.status.resting:
@@ -111,7 +114,10 @@ def _next_gap_state(
 
 
 def _new_task_gap(rollout: ServiceRollout) -> TaskGap:
-    """Return a new gap, which begins at the last second in which a task may have been running."""
+    """Return a new record of a period in which the service has no running task.
+
+    The period begins at the last second in which a task may have been running.
+    """
     tasks, now = rollout.observed.tasks, rollout.context.now
     times = [task.created if task.is_starting else task.written for task in tasks]
     if any(task.running for task in tasks):
@@ -128,14 +134,20 @@ def _new_task_gap(rollout: ServiceRollout) -> TaskGap:
 
 
 def _stored_task_gap(rollout: ServiceRollout, stored: _Labels) -> TaskGap | None:
-    """Return the latest gap in the labels, unless it has ended while no bridge was running."""
+    """Return the latest period without a running task that the labels in ``stored`` record.
+
+    Return None if there is none, or if it ended while no bridge was running.
+    """
     gaps = filter(None, (TaskGap.read(text) for _, text in stored))
     gap = max(gaps, key=lambda gap: (gap.since, gap.is_down), default=None)
     return None if gap is None or _was_up_after(rollout, gap.since) else gap
 
 
 def _was_up_after(rollout: ServiceRollout, since: float) -> bool:
-    """Return whether a task that an update replaced must have stayed up after ``since``."""
+    """Return whether the task history shows that the service was up at some time after ``since``.
+
+    The evidence is a task that stayed up until an update replaced it.
+    """
     service = rollout.service
     # Its health check would have stopped a task that failed to come up for so long.
     in_vain = (
@@ -153,9 +165,10 @@ def _was_up_after(rollout: ServiceRollout, since: float) -> bool:
 def _gap_label_writes(
     rollout: ServiceRollout, gap: TaskGap | None, stored: _Labels
 ) -> Iterator[Annotate]:
-    """Yield the writes that store the gap in the ``no_task`` label, or drop that label.
+    """Yield the label writes that record the service's period without a running task.
 
-    The label goes on a version in the spec, because that version is not pruned.
+    The ``no_task`` label goes on a version in the spec, because that version is not pruned. It is
+    dropped if there is no such period, or only a short start.
     """
     service, versions = rollout.service, rollout.versions
     label = NO_TASK + service.id

@@ -25,7 +25,10 @@ from bridge.model.text.times import parse_seconds
 
 
 def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
-    """Return a service's failed release, unless a lost node or a worker's exit explains it."""
+    """Return the service's latest release if it has failed; otherwise None.
+
+    An update that Swarm paused only for a lost node, or for a worker's normal exit, has not failed.
+    """
     service, observed = rollout.service, rollout.observed
     release = failed_release(service, rollout.context.swarm, rollout.context.now)
     if release is None or release.has_failures:
@@ -108,9 +111,10 @@ def _may_fail_on_version(rollout: ServiceRollout, release: FailedRelease, bindin
 
 
 def _steps_for_failed_release(rollout: ServiceRollout) -> Steps:
-    """Return advice without `docker service rollback` if that would restore the failed release.
+    """Return special advice for a failed release that `docker service rollback` cannot undo.
 
-    Otherwise return no steps, so that the usual advice applies.
+    That command would restore the failed release, so the advice leaves it out. If the command does
+    help, return no steps, so that the usual advice applies.
     """
     service = rollout.service
     is_resumed = any(change.matches_task_template(service) for change in rollout.status.changes)

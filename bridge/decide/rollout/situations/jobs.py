@@ -37,7 +37,10 @@ JOB_QUIET_PERIOD = 2.0
 
 
 def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
-    """Return the hold of a job's change; None if the job has finished, and may be scaled to 0."""
+    """Return the hold that keeps an update from running a job again.
+
+    Return None if the job has finished, and the bridge may scale it to 0 in the same update.
+    """
     service, context = rollout.service, rollout.context
     if not service.scales_to_zero:
         why, steps = _why_held(service)
@@ -73,7 +76,11 @@ def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
 
 
 def advice_for_held_job(service: Service) -> str:
-    """Return why a service that an update would run again is not scaled to 0, and the remedy."""
+    """Return why the bridge does not update a job, and what an operator can do about it.
+
+    An update would run the job again unless it is scaled to 0, so the text says why the bridge does
+    not scale it.
+    """
     why, steps = _why_held(service)
     return f"{why}: {format_steps(steps)}"
 
@@ -194,8 +201,8 @@ def count_before_scaling(job: Service, swarm: SwarmView) -> int:
 def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:
     """Yield the id of each job that may be scaled to 0, and when it or its tasks last changed.
 
-    The times are by the engine's clock. ``Memory`` tracks them, since ``job_hold`` counts from
-    them.
+    The times are by the engine's clock. The bridge remembers them between cycles, because it
+    updates a job only after the job has been quiet for a moment.
     """
     for service in swarm.services:
         if service.scales_to_zero:

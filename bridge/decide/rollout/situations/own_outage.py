@@ -30,7 +30,10 @@ from bridge.model.versions.labels import WAS_UP
 
 
 def last_up_before_update(version: SecretVersion, service_id: str) -> float | None:
-    """Return when a service was last up before its update to a version; None without the label."""
+    """Return when the service was last up before its update to the version.
+
+    Return None if no label on the version records that.
+    """
     labels = version.read_from.labels if version.read_from else {}
     text = labels.get(WAS_UP + service_id)
     return UpBeforeUpdate.read(text).at if text else None
@@ -57,9 +60,10 @@ def was_up_label(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
 
 
 def track_outage_after_update(rollout: ServiceRollout, down_since: float | None) -> None:
-    """Set ``status.down_after`` if the service went down with an update by the bridge.
+    """Note in the service's status if it went down with an update by the bridge.
 
-    Once the service has stayed up again, drop the labels that say it was up before the update.
+    ``status.down_after`` then names the secrets of that update. Once the service has stayed up
+    again, drop the labels that say it was up before the update.
     """
     labels = versions_with_service_label(rollout, WAS_UP)
     if not labels or rollout.service.torn:
@@ -91,9 +95,10 @@ def _is_down_since_update(
 def _copy_label_to_current_versions(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
-    """Copy the ``WAS_UP`` label to the generations that Swarm's rollback has restored.
+    """Keep the evidence that the service was up before its update, when Swarm has rolled it back.
 
-    The failed generation, which has the label, is soon pruned.
+    That evidence is the ``WAS_UP`` label on the failed credential, which is soon pruned. So copy
+    the label to the credentials that the service has now.
     """
     if rollout.ready or rollout.notes:
         return

@@ -28,9 +28,10 @@ _QUIET_INTERVALS = 3
 
 
 def hidden_crash_loop_expiry(rollout: ServiceRollout) -> float | None:
-    """Return until when restarts that Swarm has forgotten count as a crash loop; else None.
+    """Detect a crash loop that Swarm's task history is too short to show, and return its end.
 
-    A loop takes two restarts in one slot. The earlier restarts come from a label.
+    Two restarts in one slot count as a loop; the earlier restart comes from a label. The result is
+    the time at which the loop counts as over, or None if there is no loop.
     """
     if not any(rollout.history.restarts_without_history(rollout.context.now)):
         return None
@@ -74,7 +75,7 @@ def _version_for_labels(rollout: ServiceRollout) -> SecretVersion | None:
 
 
 def _stored_restarts(rollout: ServiceRollout) -> Restarts:
-    """Return the restarts in the label that are recent, and came after the latest update."""
+    """Return the service's recent restarts since its latest update, as stored in a label."""
     service, context, labelled_version = (
         rollout.service,
         rollout.context,
