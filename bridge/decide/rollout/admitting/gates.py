@@ -257,7 +257,7 @@ def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold 
 def _services_that_may_hold_version(
     case: AdmissionInput, version: SecretVersion
 ) -> list[ServiceRollout]:
-    """Return the services that must be up before healthy services get this version.
+    """Return the services that, by failing to come up, may keep this version from healthy ones.
 
     Until the version has baked somewhere, return every service that its labels mention; the caller
     checks their state. After that, return only those that fail both with and without the version.

@@ -52,7 +52,7 @@ def partly_proved_version(
 ) -> SecretVersion | None:
     """Return the newest version if all servers have baked on it, but it cannot become good yet.
 
-    There are two such cases. In the first, no task has tried one of the version's files, because
+    There are two such cases. In the first, one of the version's files is still untried, because
     only jobs use it, or services without replicas or without a node. In the second, deploys keep
     replacing a service's tasks before they prove the version, which goes on until the alias has the
     version. In all other cases, return None.

@@ -371,7 +371,7 @@ def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context)
 
 
 def _may_get_other_version(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a broken service may get ``version`` while its newer version is held."""
+    """Return whether a broken service may get ``version`` in case the wanted one is held."""
     if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
     if binding.is_expiring and version.id in binding.target.urgent:

@@ -74,10 +74,10 @@ def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference
 def forgotten_version_ids(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
     """Yield the ids of removed Docker secrets that were versions, and that a service still names.
 
-    This covers versions that no label records any more, and services that the configuration does
-    not list. Only its references tie such a service to the secret, so it would otherwise fail
-    unnoticed. A matching name alone proves nothing: the service must also have had another version
-    of the secret.
+    This is for versions that no label records any more, and looks only at services that the
+    configuration does not list. Only its references tie such a service to the secret, so it would
+    otherwise fail unnoticed. A matching name alone proves nothing: the service must also have had
+    another version of the secret.
     """
     service_ids: set[str] = set()
     for version in target.all_versions:

@@ -212,7 +212,7 @@ def _newest_allowed(case: _RollbackInput) -> SecretVersion | None:
 
 
 def _good_version_service_failed_on(case: _RollbackInput) -> SecretVersion | None:
-    """Return, as the rollback target, a good version on which the service failed by its own fault.
+    """Return, as the rollback target, a good version whose failure was blamed on the service.
 
     This is needed when Swarm takes the bridge's rollback for a failed update, and returns the
     service to the version that failed first. Return None if there is no such version.
@@ -431,7 +431,8 @@ def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Ste
     """Return the advice to undo an operator's rollback by running `rollback --to`.
 
     The usual advice is `resume`, but that may also let a newer version roll out. `rollback --to`
-    returns only to the version from before the rollback. Return None if `resume` is enough.
+    returns only to the version from before the rollback. Return None if `resume` is enough, or if
+    there is no version to return to.
     """
     good = (v for v in target.rolled_back if v.is_rollout_complete and not target.why_withheld(v))
     former = target.version_before_rollback(service_id) or next(good, None)

@@ -355,8 +355,8 @@ def quarantine(
     Args:
         undecided: Whether the version may be tried again. This is ignored for a credential that the
             bridge can replace with a new one.
-        late: Whether the service failed on its former version only long after the rollback. The
-            version is then not retried while the service is healthy.
+        late: Whether the service failed on its former version only long after the first failure.
+            The version is then not retried while the service is healthy.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
@@ -559,7 +559,8 @@ def drop_obsolete_blocks(
     """Drop the outdated ``blocked`` labels, which say that a service's tasks could not start.
 
     A label is outdated once the service has baked on that version or a newer one, or once a newer
-    version has the same label.
+    version has the same label. It is also outdated if the service no longer uses the secret, or if
+    the version is from a former path or from before a restore of Vault.
     """
     for version in target.all_versions:
         if not version.blocks:

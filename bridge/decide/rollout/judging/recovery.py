@@ -136,7 +136,7 @@ def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> 
 
 
 def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
-    """Return whether a failed version has used up the retries that it gets on a healthy service."""
+    """Return whether a failed version gets no further retry while the service is healthy."""
     tries = version.tries_on(rollout.service.id)
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 

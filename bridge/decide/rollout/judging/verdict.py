@@ -45,9 +45,9 @@ from bridge.model.text.times import parse_seconds
 
 
 class BlamelessVerdict(Enum):
-    """The verdicts on a failed update that do not count against the version.
+    """The verdicts on a failed update that do not blame the version.
 
-    The other verdicts quarantine the version, and are values of ``QuarantineCause``.
+    All other verdicts are values of ``QuarantineCause``.
     """
 
     NODE_LOST = auto()
