@@ -80,10 +80,10 @@ class _ServiceSecret:
 def plan_stale_deploy_reports(
     targets: Iterable[SecretTarget], services: RolloutDecision, context: Context
 ) -> Decision:
-    """Return the label writes and notices for stale deploys, and a hold for each lost release.
+    """Return the label writes that record stale deploys, and the notices that report them.
 
-    A release is lost if Swarm rolled back a deploy that named a retired version, or lacked the
-    secret.
+    If Swarm rolled such a deploy back, its other changes, such as a new image, are lost too. That
+    is reported as a hold.
     """
     decisions = []
     hand_made = hand_made_by_name(context.swarm)
@@ -172,7 +172,7 @@ def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether a later, correct deploy has finished, so a stale deploy can be forgotten."""
+    """Return whether a correct deploy has finished since a stale deploy, which can be forgotten."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
     if service.torn or deploy.named in aliases:
         return False
@@ -188,7 +188,10 @@ def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _was_deployed_on_alias(case: _ServiceSecret) -> bool:
-    """Return whether a deploy, not the bridge, put the alias into a spec that lacks no file."""
+    """Return whether a deploy gave a service the secret's alias, and all the files that it needs.
+
+    An alias that the bridge itself put into the spec, in a repair, does not count.
+    """
     binding = case.binding
     if not binding.on_alias or binding.files.adds:
         return False
@@ -201,9 +204,10 @@ def _was_deployed_on_alias(case: _ServiceSecret) -> bool:
 
 
 def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iterator[Annotate]:
-    """Yield the writes that drop a service's stale-deploy labels from all versions.
+    """Yield the writes that drop the labels about a service's stale deploy from all versions.
 
-    Otherwise the warning would return when the next rotation moves the service off the alias.
+    Otherwise the warning about that deploy would return when the next rotation moves the service
+    off the alias.
     """
     why = f"a later deploy of {service.name} {outcome}"
     for version in target.all_versions:
@@ -283,9 +287,9 @@ def _latest_deploy(
 
 
 def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
-    """Return whether a use of a retired version comes from a later deploy than the recorded one.
+    """Return whether a service got a retired version from a new deploy, not the recorded one.
 
-    Repeating the recorded deploy does not count if that changes nothing.
+    A repetition of the recorded deploy counts as new only if it has changed something.
     """
     if use.started <= stored.started:
         return False

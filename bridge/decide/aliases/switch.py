@@ -90,8 +90,9 @@ def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, s
 def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Yield the writes that list, in each version's label, the aliases that hold the version.
 
-    An entry is missing after an upgrade of the bridge, or an interrupted switch. A clean-up may
-    remove an alias as soon as no spec names it, and the label then shows which version tasks have.
+    An alias may be unlisted after an upgrade of the bridge, or an interrupted switch. The list
+    matters because a clean-up may remove an alias while tasks still have it. The label then shows
+    which version those tasks have.
     """
     for version in target.all_versions:
         if unrecorded := _unrecorded_aliases(version, context.swarm):
@@ -298,8 +299,9 @@ class _AliasSwitch:
     def _in_task_hold(self) -> Hold | None:
         """Return a hold if tasks still have an alias that was adopted from a hand-made secret.
 
-        After the switch, no version would be left to show that those tasks use its value. The
-        switch to a good version waits only for tasks on a node that is down.
+        The switch removes that Docker secret, and then nothing would show that those tasks still
+        use its value. If the new version is already good, the switch waits only for tasks on a node
+        that is down.
         """
         for alias in self._aliases.outdated:
             tasks = self._swarm.tasks_by_secret.get(alias.id, ())
@@ -320,9 +322,10 @@ class _AliasSwitch:
         return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
 
     def _previous_spec_users(self) -> list[Service]:
-        """Return the services whose previous spec names an outdated alias, and can be replaced.
+        """Return the services whose previous spec, which Swarm rolls back to, names an old alias.
 
-        The switch replaces a previous spec by writing a label to the service.
+        The switch writes a label to each of them, which makes Swarm replace the previous spec.
+        Services that such a write would disturb are left out.
         """
         by_id: dict[str, Service] = {}
         for alias_id in sorted(self._outdated_alias_ids):
@@ -333,7 +336,8 @@ class _AliasSwitch:
     def _is_in_foreign_update(self, service: Service) -> bool:
         """Return whether a service is in an update other than the bridge's rollout of this version.
 
-        Replacing the previous spec would leave Swarm unable to roll that update back.
+        The switch must wait for that update. It overwrites the service's previous spec, and Swarm
+        could then no longer roll the update back.
         """
         rollout = self._rollouts.get(service.id)
         changes = rollout.status.changes if rollout else ()

@@ -61,7 +61,10 @@ class ExpectedVersion:
         return None
 
     def mismatch_messages(self, plan: Plan) -> list[str]:
-        """Return a message for each service on another version, if the command chose this one."""
+        """Return a message for each service that has a version other than the expected one.
+
+        The list is empty unless the command chose that version, as `rollback` and `approve` do.
+        """
         condition = next((c for c in plan.conditions if c.name == self.secret), None)
         if not self.is_named:
             return []

@@ -25,7 +25,7 @@ _COMMANDS_NEEDING_VAULT = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class PendingWork:
-    """The outstanding work of a command.
+    """The work that an operator's command is still waiting for.
 
     Attributes:
         text: A description of all of it.
@@ -68,8 +68,8 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
 def secrets_with_pending_step(plan: Plan) -> frozenset[str]:
     """Return the secrets for which a quarantine or a service update is planned or queued.
 
-    Their conditions may show only a failure. That result is not final, however long the next cycle
-    takes.
+    The status of such a secret may show only a failure, although a rollback is about to follow. So
+    a command must not take that status as final, however long the next cycle takes.
     """
     queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
     return frozenset((*_secrets_about_to_roll(plan), *queued))
@@ -198,7 +198,9 @@ def _newest_good_or_idle(valid: Iterable[SecretVersion], swarm: SwarmView) -> Se
 
 
 def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
-    """Return the wait for the next credential, after a command has unblocked its rotation.
+    """Return a description of the next credential, for a command that waits for it to be issued.
+
+    The command has just removed what kept the secret from being rotated.
 
     Args:
         versions: The mirrored versions of a secret, newest first.

@@ -27,14 +27,17 @@ from bridge.model.versions.source import Identity, Source
 
 
 def rotation_path_of(secret: DesiredSecret) -> Source | None:
-    """Return the KV path at which a write leads to a secret's next version."""
+    """Return the KV path to write to in order to rotate a secret; None if it has none."""
     return secret.lease.rotate_on if secret.leased else secret.source
 
 
 def with_unpolled_deletions(
     versions: Sequence[SecretVersion], document: KvDocument | None, now: float
 ) -> list[SecretVersion]:
-    """Return the versions with the deletions that the leader's next poll would record."""
+    """Return the versions, marked as deleted or destroyed according to Vault's latest metadata.
+
+    The leader may not have polled those deletions yet, so the versions' labels may lack them.
+    """
     if document is None or not document.versions:
         return list(versions)  # the leader confirms a missing path with a second read
     updated = []

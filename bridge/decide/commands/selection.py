@@ -32,7 +32,7 @@ class SecretSelection:
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
     def unreported_names(self, plan: Plan) -> list[str]:
-        """Return the names on which a plan reports nothing, not even an error of their tree."""
+        """Return the selected names for which a plan has no status, nor an error of their tree."""
         reported = {condition.name for condition in plan.conditions}
         return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
 
@@ -94,7 +94,7 @@ def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> b
 
 
 def _updates_services(plan: Plan, conditions: Collection[Condition]) -> bool:
-    """Return whether a service awaits, gets or bakes a version of a secret in ``conditions``."""
+    """Return whether a rollout is due, running or baking for any secret in ``conditions``."""
     if any(service.is_rolling for condition in conditions for service in condition.services):
         return True
     # A failure or a hold may be shown instead, as during a rollback.

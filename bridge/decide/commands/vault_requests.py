@@ -41,7 +41,7 @@ _LEAKED_VALUE_ADVICE = (
 
 
 class BadRequest(BridgeError):
-    """A request in Vault is not understood, or would do what its writer cannot have meant."""
+    """The error for an operator's request in Vault that is invalid, or that is out of date."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -64,12 +64,15 @@ class VaultRequest:
 
     @property
     def text(self) -> str:
-        """The command and its secrets."""
+        """The request as text for messages, such as `retry db,tls`."""
         return f"{self.command} {','.join((self.secret, *self.other_secrets))}".rstrip()
 
 
 def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
-    """Return the version numbers of the requests that have no answer yet, oldest first."""
+    """Return the KV version numbers of the requests in Vault that await an answer, oldest first.
+
+    Operators write each request as a new version of one KV path.
+    """
     numbers = sorted(document.versions)
     if log.answers:
         last = log.answers[-1]
@@ -85,7 +88,10 @@ def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
 
 
 def dropped_versions(log: RequestLog, document: KvDocument) -> range:
-    """Return the numbers of the requests that Vault dropped (``max_versions``) unread."""
+    """Return the KV version numbers of the requests that Vault dropped before they were read.
+
+    Each request is a version of one KV path, and Vault keeps only ``max_versions`` of those.
+    """
     numbers = unanswered_versions(log, document)
     if not numbers or numbers[0] != min(document.versions):
         return range(0)
@@ -95,7 +101,14 @@ def dropped_versions(log: RequestLog, document: KvDocument) -> range:
 
 
 def parse_request(fields: Mapping[str, object], secrets: Collection[str]) -> VaultRequest:
-    """Parse a version's fields, given the names of the secrets. Raises ``BadRequest``."""
+    """Parse the fields of a request written to Vault, such as `command=pause secret=db`.
+
+    Args:
+        secrets: The secret names that a request may use.
+
+    Raises:
+        BadRequest: The command, a field or a secret's name is invalid.
+    """
     command = fields.get("command")
     if not isinstance(command, str) or command not in FIELDS_BY_COMMAND:
         raise BadRequest(
@@ -169,10 +182,10 @@ def _suggestion(written: object, names: Collection[str]) -> str:
 def require_no_later_command(
     request: VaultRequest, written: str, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> None:
-    """Raise ``BadRequest`` if a request would undo a pause or rollback that came after it.
+    """Raise ``BadRequest`` if a request from Vault would undo a later pause or rollback.
 
-    That happens if no bridge ran for a while. Only commands from the shell are checked, since
-    requests in Vault are carried out in the order of writing.
+    That happens if the request waited because no bridge was running. Only pauses and rollbacks from
+    the command line are checked, since requests in Vault are carried out in the order of writing.
 
     Args:
         written: Vault's ``created_time`` of the request.
@@ -187,7 +200,7 @@ def require_no_later_command(
 
 
 def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
-    """Return whether a pause was set from the shell after the time ``written``.
+    """Return whether an operator ran `pause` on the command line after the time ``written``.
 
     Only the pause with this ``name`` counts: that of one secret, or "" for the pause of all.
     """

@@ -25,9 +25,10 @@ _A_DAY = 86400.0
 def infer_vault_view(
     desired: Desired, swarm: SwarmView, now: float, vault_errors: VaultErrors | None = None
 ) -> VaultView:
-    """Return a view of Vault, assuming that nothing changed there since the leader's last write.
+    """Infer Vault's state from the swarm, for a command that does not query Vault.
 
-    The swarm knows no lease's expiry, so generations that are not marked as ended count as valid.
+    This assumes that nothing changed in Vault since the leader's last write. The swarm does not
+    show when a lease expires, so every generation counts as valid unless it is marked as ended.
 
     Args:
         vault_errors: The secrets that the leader cannot use in Vault, if that was queried.
@@ -75,10 +76,10 @@ def _inferred_documents(
 def _with_roles_assumed_readable(
     paths: Mapping[Source, Document | Unreadable], desired: Desired, swarm: SwarmView
 ) -> Mapping[Source, Document | Unreadable]:
-    """Return the paths, with each role counted as readable if it has issued a generation.
+    """Add a successful read to ``paths`` for each Vault role that has issued a credential before.
 
     A role for which the leader reports an error keeps that error. The TTLs of the other roles stay
-    unknown, which holds nothing up.
+    unknown, which delays nothing.
     """
     working = {
         secret.source: RoleDocument(0.0, 0.0)
@@ -111,7 +112,10 @@ def _unqueried_vault(now: float) -> VaultView:
 def _more_informative(
     one: Document | Unreadable, other: Document | Unreadable
 ) -> Document | Unreadable:
-    """Return the more informative of two documents inferred for one path."""
+    """Choose between two inferred reads of one Vault path.
+
+    KV metadata wins over an error, and a higher current version wins over a lower one.
+    """
     if not isinstance(one, KvDocument):
         return other
     return other if isinstance(other, KvDocument) and other.current > one.current else one

@@ -35,11 +35,12 @@ from bridge.model.versions.labels import PREFIX
 
 @dataclass(frozen=True, slots=True)
 class Resolved:
-    """The resolved configuration of one cycle.
+    """The configuration of one cycle, with its trees and the services' labels expanded.
 
     Attributes:
-        desired: The configuration, plus the secrets of its trees and the mappings from labels.
-        holds: The labels, trees and paths that could not be satisfied.
+        desired: The configuration, plus the secrets of its trees, and the services that request
+            a secret by label.
+        holds: A hold for each label, tree or path that could not be turned into a secret.
     """
 
     desired: Desired
@@ -47,7 +48,7 @@ class Resolved:
 
 
 def ensure_resolved(desired: Desired | Resolved, world: World) -> Resolved:
-    """Resolve a configuration, unless the caller has already done so.
+    """Expand a configuration's trees and the services' labels, unless that is already done.
 
     Args:
         desired: The configuration, or the result of ``resolve`` for this same world.
@@ -84,7 +85,10 @@ def resolve(configured: Desired, world: World) -> Resolved:
 def _needed_names(
     labelled: Iterable[Service], adopts: Map[str, OperatorRequest], grants: Collection[Grant]
 ) -> set[str]:
-    """Return the names that granted labels request, and those that await adoption."""
+    """Return the secret names that services request by label, and those that await adoption.
+
+    A label counts only if ``grants`` allows its service to request that name.
+    """
     granted = {n for s in labelled for n in s.asks if is_granted(grants, s.name, n)}
     return granted.union(name for name, request in adopts.items() if not request.refused)
 
@@ -92,9 +96,9 @@ def _needed_names(
 def _refused_adoption_holds(
     adopts: Map[str, OperatorRequest], secrets: Collection[str], configured: Desired
 ) -> Iterator[Hold]:
-    """Yield a hold for each refused adoption of a name that a tree could give, but has not.
+    """Yield a hold for each refused `adopt` of a name that fits a tree, but is not a secret yet.
 
-    No secret of that name exists, so nothing else would report the refusal.
+    Refusals are normally reported with their secret, so nothing else would report this one.
     """
     for name, request in adopts.items():
         reported_elsewhere = name in secrets or not any(
@@ -111,7 +115,10 @@ def _resolve_labels(
     expanded_trees: ExpandedTrees,
     configured: Desired,
 ) -> Iterator[tuple[str, Mapping | Hold]]:
-    """Yield the secret's name and the mapping or hold for each label, service by service."""
+    """Yield (secret name, result) for each label in which a service requests a secret.
+
+    The result is a ``Mapping`` that gives the service the secret, or a hold that says why not.
+    """
     listed = {(s.name, mapping.service) for s in configured.secrets for mapping in s.services}
     for service in sorted(labelled, key=lambda service: service.name):
         for name in service.asks:
@@ -129,7 +136,11 @@ def _resolve_label(
     expanded_trees: ExpandedTrees,
     configured: Desired,
 ) -> Mapping | Hold | None:
-    """Return the mapping that a label requests, or its hold; None if it is for another bridge."""
+    """Return the ``Mapping`` that gives a service the secret that its label requests.
+
+    If the label is invalid or not allowed, the result is a hold. It is None if the label may be
+    meant for another bridge.
+    """
     label = f"the label {PREFIX}{name if name != PREFIX else ''} of {service.name}"
     hold = Hold(secret=name, reason=Reason.LABEL_MISTAKEN, message="", service=service.name)
     if not is_granted(configured.discovery, service.name, name):

@@ -98,10 +98,10 @@ class ExpandedTrees:
 
 
 def expand_trees(configured: Desired, world: World, requested: Collection[str]) -> ExpandedTrees:
-    """Expand all trees into secrets.
+    """Turn the KV paths of all configured trees into secrets, as far as they are needed.
 
     Args:
-        requested: The names that granted labels or pending adoptions need.
+        requested: The secret names that services request by label, or that await adoption.
     """
     trees = configured.trees
     if not trees:
@@ -140,7 +140,7 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
 
 
 def tree_of(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
-    """Return the first tree that gives a path this name."""
+    """Return the first tree that turns the KV path ``source`` into the secret ``name``; or None."""
     for tree in trees:
         path = tree.place.path_of(source)
         if path is not None and tree.includes(path) and tree.name_of(path) == name:
@@ -150,7 +150,7 @@ def tree_of(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class _NameResolver:
-    """The facts that decide which path gets a name.
+    """The assignment of secret names to the trees' KV paths, where several may want one name.
 
     Attributes:
         entries: The names of the configuration's own entries, in lower case.
@@ -164,7 +164,7 @@ class _NameResolver:
     sources: set[Source]
 
     def names_in_use(self) -> Iterator[str]:
-        """Yield the names whose versions a service refers to."""
+        """Yield the names of the secrets that services use, except those with their own entry."""
         for secret_id in self.swarm.services_by_secret:
             version = self.swarm.version_by_id.get(secret_id)
             ours = version is not None and version.instance == self.configured.instance
@@ -174,9 +174,9 @@ class _NameResolver:
     def names_kept_without_service(self, vault: VaultView) -> Iterator[str]:
         """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
 
-        These are secrets with an alias, and all mirrored secrets of a tree that mirrors all but
-        cannot be fully listed. A name is left out once its path is known to be gone, or after
-        `forget`.
+        These are the secrets with an alias. If a tree is set to mirror all its paths, but Vault
+        cannot list all of them, its mirrored secrets stay too. A name is left out once its path is
+        known to be gone, or after `forget`.
         """
         for tree in self.configured.trees:
             unlisted = self._unlisted_folders(tree, vault)
@@ -192,10 +192,10 @@ class _NameResolver:
     def _versions_kept_without_service(
         self, tree: Tree, *, is_fully_listed: bool
     ) -> Iterator[SecretVersion]:
-        """Yield the versions that keep a tree's secret mirrored even without a service.
+        """Yield the versions that keep a tree's secret mirrored even if no service uses it.
 
-        These are the versions that an alias holds. If the tree mirrors all and its listing is
-        incomplete, all versions count, in place of the listing.
+        These are the versions that an alias holds. If the tree is set to mirror all its paths, but
+        Vault could not list all of them, every existing version counts.
         """
         swarm = self.swarm
         ids = (
@@ -216,7 +216,10 @@ class _NameResolver:
         return self.swarm.pending_request(RequestCommand.FORGET, name) is not None
 
     def _unlisted_folders(self, tree: Tree, vault: VaultView) -> tuple[str, ...]:
-        """Return the folders that have no usable listing; "" stands for the whole tree."""
+        """Return the folders of a tree whose paths are not fully known; "" is the whole tree.
+
+        Either Vault could not list them, or the tree has more paths than ``max_secrets``.
+        """
         listing = vault.result_for(tree.place)
         if isinstance(listing, PathList) and not _exceeds_max_secrets(tree, self.listed.counts):
             return listing.denied
@@ -225,11 +228,14 @@ class _NameResolver:
         return ("",)
 
     def assign_name(self, lower: str, needed: set[str]) -> tuple[DesiredSecret | None, Hold | None]:
-        """Return the secret that gets a name, and a hold for the paths that claim the name in vain.
+        """Decide which KV path gets a secret name, if any.
+
+        Return the secret of that path, and a hold for the paths that would have the same name but
+        cannot get it. Either may be None.
 
         Args:
             lower: The name in lower case.
-            needed: The spellings of the name, in upper or lower case, that are needed.
+            needed: The spellings of the name that are requested or in use, such as `DB` and `db`.
         """
         claims, mirrored = self._claims(lower, needed)
         if not claims:
@@ -248,7 +254,7 @@ class _NameResolver:
         return chosen.tree.secret(chosen.name, chosen.source), hold
 
     def _claims(self, lower: str, needed: set[str]) -> tuple[list[_NameClaim], _NameClaim | None]:
-        """Return the paths that claim a name, and the path that is already mirrored under it."""
+        """Return the KV paths that would get a name, and the one already mirrored under it."""
         claims = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
         others = {claim.name for claim in claims} - needed
         mirrored = self._mirrored_claim([*sorted(needed), *sorted(others)])
@@ -257,7 +263,14 @@ class _NameResolver:
         return claims, mirrored
 
     def _why_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
-        """Return why no path gets a name, as the end of a message; empty if ``chosen`` gets it."""
+        """Return why the KV path ``chosen`` cannot get its secret name; empty if it can.
+
+        The text continues a message that ends with the name.
+
+        Args:
+            lower: The name in lower case.
+            alone: Whether no other path competes with ``chosen`` for the name.
+        """
         if lower in self.entries:
             return ", which is listed below `secrets`"
         if not is_valid_name(chosen.name):
@@ -304,7 +317,10 @@ def _exceeds_max_secrets(tree: Tree, counts: Mapping[Tree, int]) -> bool:
 
 @lru_cache(maxsize=8)
 def _index_listings(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _TreeListing:
-    """Index the listings by name; cached, since they rarely change between cycles."""
+    """Index the trees' KV paths by the secret name that each would get.
+
+    The result is cached, since the paths rarely change between cycles.
+    """
     claims: defaultdict[str, dict[tuple[str, Source], _NameClaim]] = defaultdict(dict)
     counts: dict[Tree, int] = {}
     for tree, paths in lists:
@@ -338,7 +354,7 @@ def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
 
 
 def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -> dict[str, Hold]:
-    """Return the holds of whole trees, by name pattern."""
+    """Return a hold for each tree that cannot be listed or is too large, by its name pattern."""
     holds = (_tree_hold(tree, vault.result_for(tree.place), listed.counts[tree]) for tree in trees)
     return {hold.secret: hold for hold in holds if hold}
 

@@ -23,7 +23,9 @@ SAME_CHANGE_WINDOW = 1.5
 
 @dataclass(frozen=True, slots=True)
 class RelatedPaths:
-    """The paths to read before a plan's updates.
+    """The other KV paths of the services that a plan updates, to be read before the updates.
+
+    A certificate and its key, for example, may have been written to two paths together.
 
     Attributes:
         delay: Seconds to wait first, because a poll may have come between two writes.
@@ -74,7 +76,10 @@ def _current_kv_versions(update: RollService, context: Context) -> Iterator[Secr
 
 
 def _related_writes_done_at(version: SecretVersion, context: Context) -> float:
-    """Return the time until which a write to another path counts as part of a version's change."""
+    """Return the time by which values that belong with a new version should all be in Vault.
+
+    For example, a certificate's key may be written to another path a moment after the certificate.
+    """
     _, seen_at = context.memory.seen[version.secret]
     written_at = min(parse_seconds(version.identity.created), seen_at)  # Vault's clock may be ahead
     return max(written_at + SAME_CHANGE_WINDOW, seen_at + context.rollout.settle)

@@ -73,9 +73,10 @@ def adoptable_for(
     patterns: Iterable[str],
     owners: Mapping[str, str],
 ) -> list[DockerSecret]:
-    """Return the Docker secrets that a configured secret could adopt, under any of its names.
+    """Return the hand-made Docker secrets that a configured secret could adopt, newest first.
 
-    Docker secrets that belong to another entry of the configuration are left out.
+    They are found by name: any name of the secret, or one that matches ``patterns``. Docker secrets
+    that belong to another entry of the configuration are left out.
     """
     names = []
     for docker_secret in swarm.secrets:
@@ -121,9 +122,12 @@ def adoption_conflict(instance: str, name: str, adopts: Iterable[str], swarm: Sw
 def plan_adoption(
     target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str | None:
-    """Return the label writes of an adoption, why it is refused, or None while Vault is down.
+    """Return the label writes that adopt hand-made Docker secrets, as an operator has requested.
 
-    It is safe to repeat after a crash: only the missing labels are written.
+    If the request is refused, the result is the reason. It is None while the secret cannot be read
+    in Vault.
+
+    The adoption is safe to repeat after a crash: only the missing labels are written.
     """
     secret, swarm = target.secret, context.swarm
     if why_not_adoptable(secret) and secret.aliases:
@@ -190,7 +194,7 @@ def _adoption_label_writes(
     identities: Mapping[str, Identity],
     context: Context,
 ) -> Iterator[Annotate]:
-    """Yield one write for each Docker secret that gets labels, the oldest version first.
+    """Yield the label writes of an adoption, one for each Docker secret, the oldest version first.
 
     Args:
         identities: The identities of the Docker secrets that become versions, by id.
@@ -248,10 +252,10 @@ def _older_versions_still_used(
 
 
 def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret) -> str | None:
-    """Return the new value of a Docker secret's label ``alike``; None if it is up to date.
+    """Return the label value that lists Docker secrets which differ only in a trailing newline.
 
-    The label lists the Docker secrets whose value differs only in a trailing newline. Both Docker
-    secrets of a pair get it, since either may be removed.
+    This is the label ``alike`` of ``docker_secret``; the result is None if it is up to date. Both
+    Docker secrets of a pair get the label, since either may be removed.
     """
     present = set(filter(None, docker_secret.labels.get(SAME_BUT_FOR_NEWLINE, "").split(",")))
     wanted = set(present)
@@ -298,9 +302,10 @@ def _quarantine_marks(
 
 
 def steps_after_adoption(target: SecretTarget, mark: Quarantine) -> Steps:
-    """Return the operator's steps if an adoption has quarantined the newest version for a service.
+    """Return advice for an operator whose service was left on an older, adopted version.
 
-    The result is empty if ``mark`` has another cause.
+    An adoption restarts no service, so it quarantines the newer versions for such a service. The
+    result is empty if the quarantine ``mark`` has another cause.
     """
     newest = target.mirrors[0]
     if newest.is_quarantined_for_all or not is_from_adoption(mark, target.mirrors):
@@ -316,7 +321,10 @@ def steps_after_adoption(target: SecretTarget, mark: Quarantine) -> Steps:
 
 
 def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
-    """Return the labels to drop when a Docker secret is handed back to its owner."""
+    """Return the names of the bridge's own labels among ``labels``.
+
+    They are dropped when the bridge stops managing a hand-made Docker secret.
+    """
     return frozenset(label for label in labels if label.startswith(PREFIX))
 
 

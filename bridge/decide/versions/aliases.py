@@ -67,11 +67,12 @@ class AliasState:
 def alias_state_of(
     target: SecretTarget, context: Context, partly_proved: SecretVersion | None = None
 ) -> AliasState:
-    """Return the state of a secret's aliases.
+    """Return the version that a secret's aliases hold, and the changes that they need.
 
     Args:
-        partly_proved: The newest version, if it is not good yet and only a deploy can start the
-            tasks that would finish proving it.
+        partly_proved: The newest version, if the aliases may get it before it is good. That is
+            so if only a deploy can start the tasks that would finish its proof, as for a file
+            that only jobs use.
     """
     swarm, configured = context.swarm, target.secret.aliases
     own = swarm.aliases_of(context.instance, target.secret.name)
@@ -186,11 +187,13 @@ def _version_for_urgent_switch(
     target: SecretTarget,
     context: Context,
 ) -> SecretVersion | None:
-    """Return the version for an urgent switch, preferring a version whose value is available.
+    """Choose the version for aliases that are missing, or that hold a version unsafe to deploy.
 
-    ``proven``, normally the newest good version, comes first. An unproven version is taken if
-    ``proven`` is None, or is a leased credential whose value is lost. That is better than a missing
-    alias or an invalid credential.
+    The first choice is ``proven``, normally the newest good version. Another version from
+    ``usable`` is taken if ``proven`` is None, or is a leased credential whose value the bridge no
+    longer has. An unproven version is better than a missing alias or an invalid credential.
+
+    Among those choices, a version whose value is available is preferred.
     """
     if proven is None:
         choices = list(usable)
@@ -205,10 +208,10 @@ def _version_for_urgent_switch(
 
 
 def _removed_but_readable_in_vault(target: SecretTarget, context: Context) -> set[str]:
-    """Return the ids of the removed versions whose bytes an alias can get from Vault.
+    """Return the ids of versions that were removed from the swarm, but can be read from Vault.
 
-    Vault's current version is left out, since the bridge mirrors it again. A quarantined version is
-    not mirrored again, so it is included.
+    An alias can still get their values. Vault's current version is left out, since the bridge
+    mirrors it again anyway. If it is quarantined, it is not mirrored again, and so is included.
     """
     gone = (v for v in target.mirrors if v.is_gone and not v.leased)
     former = (v for v in gone if v.identity != target.current or v.quarantined)
@@ -315,10 +318,11 @@ def services_using_aliases(aliases: Sequence[Alias], swarm: SwarmView) -> list[S
 
 
 def services_restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service]:
-    """Return the services that the next stack deploy would move from a version to an alias.
+    """Return the services that the next stack deploy would restart, by moving them to an alias.
 
-    This assumes that their stack files name the alias. Swarm does not keep those files, so a stack
-    that is deployed with ``render`` counts too.
+    These services now name a version, such as `db_v2`, while their stack files are assumed to name
+    the alias `db`. Swarm does not keep stack files. So the result also includes services whose
+    stack file gets the version's name from `vault-bridge render`.
     """
     services = {}
     for version in swarm.versions_of(alias.instance, alias.secret):
@@ -332,10 +336,11 @@ def services_restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service
 
 
 def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
-    """Return whether a task may still have a hand-made value that an alias switch has replaced.
+    """Return whether a task may still run with the value of a hand-made alias that is now gone.
 
-    The switch removed the adopted Docker secret, and no version records its value. The only sign is
-    an unfinished task that lacks its service's version, and names a Docker secret that is gone.
+    Switching the alias removed the hand-made Docker secret, and no version records its value. The
+    only sign is an unfinished task that lacks its service's version, and names a Docker secret that
+    no longer exists.
     """
     for version in versions:
         if version.id not in swarm.aliased_ids:
@@ -349,7 +354,10 @@ def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmV
 
 
 def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether a new credential must be issued, because the aliases' value is unavailable."""
+    """Return whether a new credential must be issued so that a secret's aliases can be filled.
+
+    The need arises when the bridge cannot get the value of the credential that they should hold.
+    """
     if aliases.due is None or aliases.lacking is None:
         return False
     newest = target.mirrors[0] if target.mirrors else aliases.due

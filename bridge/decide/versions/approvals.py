@@ -59,7 +59,7 @@ def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) ->
 
 
 def is_approved_outside_windows(version: SecretVersion | None, swarm: SwarmView) -> bool:
-    """Return whether an approval lets a version reach services and aliases outside the windows."""
+    """Return whether an operator has approved a version for use outside ``rollout.windows``."""
     if version is None:
         return False
     approval = swarm.approvals.get(version.secret)
@@ -78,7 +78,7 @@ def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bo
 def is_approval_spent(
     approval: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether an approval can be dropped.
+    """Return whether a stored approval is no longer needed, and can be dropped.
 
     That is so once its version needs no approval any more, or is no longer the newest. The approval
     of a generation that is not issued yet is dropped if a rollback follows it.
@@ -108,8 +108,12 @@ def _is_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -
 def is_newer_than_mirrored(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
     """Return whether a version is newer than all mirrored versions.
 
-    ``created`` is the version's ``created_time`` in Vault, and decides. For a credential that is
-    not issued yet it is ``NEXT_GENERATION``, and ``number`` decides.
+    Versions are compared by their ``created_time`` in Vault. A credential that is not issued yet
+    has no such time, so it is compared by number.
+
+    Args:
+        number: The version's number.
+        created: Its ``created_time``, or ``NEXT_GENERATION`` if it is not issued yet.
     """
     if created == NEXT_GENERATION:
         return all(version.identity.version < number for version in versions)
@@ -130,7 +134,10 @@ def _is_approval_unneeded(
 def _has_outdated_consumer(
     version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether an alias, or a service that can be rolled, has another version."""
+    """Return whether an alias or a service still has a version other than ``version``.
+
+    A service does not count if an update would run its job again.
+    """
     aliases = swarm.aliases_of(version.instance, version.secret)
     if any(alias.version_id != version.id for alias in aliases):
         return True

@@ -98,9 +98,9 @@ def choose_versions(
 
 
 def _with_configured_options(target: SecretTarget, context: Context) -> SecretTarget:
-    """Return the target with its ``create`` action adjusted to the configuration.
+    """Apply the configuration to the action that creates a secret's next version.
 
-    - If the secret's configuration has an error, a hold replaces the creation.
+    - If the secret's configuration has an error, a hold replaces the action.
     - If the secret has aliases, the action that issues a credential is marked ``aliased``.
     - If services skip updates that change none of their files, the action lists the versions that
       they may keep. These must have the same content settings: whoever changes the settings
@@ -125,10 +125,11 @@ def _with_configured_options(target: SecretTarget, context: Context) -> SecretTa
 def _substitute_files(
     versions: Iterable[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[str, StoredFile], ...]:
-    """Return the older Docker secrets that services keep in place of these versions' files.
+    """Return the older Docker secrets that services keep because a file has not changed.
 
-    Each comes with the name of its file. The bytes are equal, and the version that such a Docker
-    secret belongs to may be partly removed.
+    A service may skip the update to one of ``versions`` if its file has the same bytes as before.
+    It then keeps an older Docker secret, whose own version may be partly removed. Each item of the
+    result is a file's name and that Docker secret.
     """
     ids = {
         file_id for version in versions for file_id in version.unchanged & swarm.standing_in_files
@@ -192,7 +193,12 @@ def _ids_not_yet_retired(target: SecretTarget) -> set[str]:
 
 
 def _ids_replaced_since_adoption(last_good: SecretVersion, target: SecretTarget) -> set[str]:
-    """Return the ids of the adopted versions that a deploy or `resume` may have replaced."""
+    """Return the ids of the older adopted versions that services still used at the adoption.
+
+    A deploy or `resume` may since have moved those services to ``last_good``, the newest version
+    that is known to work. The set is empty if a rotation created ``last_good``, since that rotation
+    has already recorded the versions that it replaced.
+    """
     if last_good.since and last_good.since.rotated:
         return set()  # that rotation has named them
     adopted_ids = {version.id for version in target.mirrors if version.adopted}
@@ -218,7 +224,7 @@ def _is_last_rotation_unfinished(target: SecretTarget, context: Context) -> bool
 
 
 def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
-    """Return the target with its creation held if an earlier try has just failed."""
+    """Postpone the creation of a secret's next version, with a hold, if it has just failed."""
     backoff = backoff_of(target.create, context) if target.create else None
     if backoff is None:
         return target
@@ -226,7 +232,7 @@ def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
 
 
 def _creation_chains(targets: Iterable[SecretTarget], context: Context) -> tuple[Chain, ...]:
-    """Return the chains of actions that create the new versions.
+    """Return the actions that create the new versions, grouped into chains that run in order.
 
     The state config is created in one chain with the very first versions. Once versions exist, it
     is never recreated automatically: that would forget the pauses.
@@ -286,9 +292,10 @@ def pending_confirmation_of(
 
 
 def with_missing_confirmed(target: SecretTarget, memory: Memory, vault: VaultView) -> SecretTarget:
-    """Return the target with a waiting hold, until a second read confirms a missing secret.
+    """Delay the report that a secret is missing in Vault until a second read confirms it.
 
-    A restore in progress, or a standby that lags, can hide a path for a moment.
+    Until then, the returned target has a hold that only says that the bridge reads again. A restore
+    in progress, or a standby that lags, can hide a path for a moment.
     """
     confirmation = pending_confirmation_of(target, memory, vault)
     if confirmation is None or target.hold is None or vault.inferred:

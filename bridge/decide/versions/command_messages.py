@@ -306,7 +306,7 @@ def _pause_line(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
 def _rollback_lines(
     name: str, rolled_back: Sequence[str], quarantined: str, spelling: RequestChannel
 ) -> tuple[str, ...]:
-    """Describe the rollbacks that stay in force after a pause is lifted.
+    """Return the message that rollbacks stay in force although `resume` has lifted a pause.
 
     Args:
         rolled_back: Names of the secrets that are rolled back.

@@ -31,7 +31,10 @@ def quarantined_by_operator_for(version: SecretVersion) -> frozenset[str]:
 
 
 def quarantines_lifted_by(version: SecretVersion, command: RequestCommand) -> frozenset[str]:
-    """Return the ids of the services whose quarantine a command lifts; "" stands for all."""
+    """Return the ids of the services for which a command lifts a version's quarantine.
+
+    The id "" stands for the quarantine for all services.
+    """
     if command not in _QUARANTINES_LIFTED_BY:
         return frozenset()
     if version.rolled_back and (command == RequestCommand.RESUME or version.has_failed):
@@ -49,7 +52,11 @@ _KEPT_BY_LIFTING_COMMAND = _LIFTING_COMMANDS | {RequestCommand.ROTATE, RequestCo
 def merge_with_pending(
     request: OperatorRequest, pending: OperatorRequest | None
 ) -> OperatorRequest:
-    """Return the request to store, given a new one and the pending one that it replaces."""
+    """Merge an operator's new request with the pending one, and return the request to store.
+
+    The new request normally replaces the pending one. But `retry` and `resume` keep each other, and
+    keep a pending `rotate` or `resync`. A repeated `rotate` keeps the earlier options for revoking.
+    """
     earlier = _pending_requests(pending)
     # ``retry`` and ``resume`` only lift quarantines, so they cancel neither each other nor a
     # request for a new version. They go first, since that one may have to wait for Vault.
@@ -170,7 +177,8 @@ def _only_versions_that_worked(
 ) -> list[SecretVersion]:
     """Return the versions in ``earlier`` that have worked on some service.
 
-    If no version has run at all, as when all services are jobs, return all of ``earlier``.
+    If none of the ``unquarantined`` versions has run at all, as when all services are jobs, return
+    all of ``earlier``.
     """
     if not any(
         version.counts_as_working_anywhere or version.unconfirmed for version in unquarantined

@@ -87,10 +87,11 @@ def _may_have_older_content(version: SecretVersion) -> bool:
 def _has_no_newer_content(
     version: SecretVersion, dates: ContentDates, newest_good: str | None
 ) -> bool:
-    """Return whether a version's content is no newer than what services already had.
+    """Return whether a version only repeats content that is no newer than what services had.
 
     Args:
-        newest_good: The time of the youngest content among the earlier good versions.
+        dates: The version's content dates.
+        newest_good: The latest content date among the earlier good versions.
     """
     stored = version.dated
     if stored and stored.unchanged and not stored.is_older_than(dates.created):
@@ -154,7 +155,11 @@ def _equal_files(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]
 
 
 def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]) -> bool:
-    """Return whether a version has no dates of its own, and repeats a pruned version's bytes."""
+    """Return whether a version repeats a pruned version's bytes, and stores no content dates.
+
+    Args:
+        existing: Ids of the Docker secrets of the versions that are not pruned.
+    """
     if version.dated or version.adopted:
         return False
     return bool(version.same) and version.same not in existing
@@ -205,7 +210,10 @@ def _needs_label(dates: ContentDates, version: SecretVersion) -> bool:
 
 
 def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget:
-    """Add to ``target.create`` the earlier versions and dates needed to date the new value."""
+    """Add the secret's earlier versions and content dates to the action that creates a version.
+
+    The action compares the new value with them, to find out when that value was first written.
+    """
     create = target.create
     if not isinstance(create, CreateSecret):
         return target
@@ -251,9 +259,12 @@ def _versions_only_in_vault(
 def _dates_kept_by_resync(
     copies: Sequence[SecretVersion], target: SecretTarget, dates: Mapping[str, ContentDates]
 ) -> ContentDates | None:
-    """Return the content dates that a copy made by ``resync`` inherits; None if it inherits none.
+    """Return the content dates that a version keeps when `resync` recreates it; None if none.
 
     The same value in another format is not a rotation, so its age stays.
+
+    Args:
+        copies: The existing Docker secrets of that Vault version, newest first.
     """
     if not copies:
         return None

@@ -16,7 +16,10 @@ from bridge.model.reasons import Reason
 
 
 def describe_content_change(target: SecretTarget) -> str:
-    """Return how the newest version's content differs from the configured one; empty if not."""
+    """Describe how the content settings, such as the format, changed since the newest version.
+
+    The result is empty if the version was made with the settings that are configured now.
+    """
     version, wanted = target.newest_usable, target.secret.content.shape
     if version is None or target.create or version.shape in ("", wanted):
         return ""
@@ -31,14 +34,17 @@ def describe_content_change(target: SecretTarget) -> str:
 
 
 def _readable_shape(shape: str) -> str:
-    """Return a content's shape without its digest, which means nothing to a reader."""
+    """Return a version's content settings as text for a message, without the digest in them."""
     parts = shape.split(":")
     hashed = parts[0] in (Format.TEMPLATE, Format.FILES)
     return ":".join([parts[0], *parts[2:]]) if hashed else shape
 
 
 def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
-    """Return a notice for each pending change of content, by secret name."""
+    """Return a notice for each secret whose content settings changed since its newest version.
+
+    The result is by secret name.
+    """
     return {
         target.secret.name: Hold(
             secret=target.secret.name, reason=Reason.CONTENT_CHANGED, message=change

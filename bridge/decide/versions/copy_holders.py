@@ -39,7 +39,10 @@ COPIED_LABEL_PREFIXES = (COPY, FOREIGN_LABELS)
 
 @dataclass(frozen=True, kw_only=True)
 class CopyHolders:
-    """The Docker secrets of one secret, and the backups of each other's labels that they need.
+    """The backups of one secret's labels, and the Docker secrets that should store them.
+
+    A clean-up of the swarm may remove a version that no service names, and its labels with it. So
+    the secret's other Docker secrets, the holders, store copies of those labels.
 
     Attributes:
         versions: The secret's versions, newest first.
@@ -61,7 +64,11 @@ class CopyHolders:
 
     @cached_property
     def holder_ids(self) -> set[str]:
-        """Ids of the Docker secrets that hold copies: those that a spec names, or may name next."""
+        """Ids of the Docker secrets that should store backups of other versions' labels.
+
+        These are the Docker secrets that a service's spec names, and those that a rollout or deploy
+        may put there next: the aliases, the newest version and the newest good version.
+        """
         ids = {*self.in_specs, *(alias.id for alias in self._aliases)}
         left = [version for version in self.versions if not version.removed]
         good = [version for version in left if version.is_rollout_complete]
@@ -71,15 +78,18 @@ class CopyHolders:
 
     @cached_property
     def copies(self) -> dict[str, str]:
-        """The label copies that each holder should have, except for the copy of its own labels."""
+        """The labels that back up the versions' labels, one for each version that needs a backup.
+
+        Each Docker secret in ``holder_ids`` stores all of them, except the backup of itself.
+        """
         copied = [version for version in self.versions if self._is_copied(version)]
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
     @cached_property
     def copies_for_state_config(self) -> dict[str, str]:
-        """The label copies that the state config should hold while no spec names the secret.
+        """The label backups that the state config keeps while no service has the secret.
 
-        A clean-up could then remove all of the secret's Docker secrets, and their copies with them.
+        A clean-up could then remove all of the secret's Docker secrets, and the backups on them.
         """
         if self.in_specs:
             return {}
@@ -109,9 +119,9 @@ class CopyHolders:
         return bool(self._aliases) and version in good[:2]
 
     def copy_of(self, version: SecretVersion) -> dict[str, str]:
-        """Return the label that holds a copy of a version's labels, as a dict of one entry.
+        """Return the label that backs up all of a version's labels, as a dict of one entry.
 
-        The dict is empty for an adopted version that is itself an alias, which needs no copy.
+        The dict is empty for an adopted version that is itself an alias, which needs no backup.
         """
         secret = version.read_from
         if secret is None or Alias.read(secret):
@@ -135,9 +145,10 @@ class CopyHolders:
         return latest
 
     def label_writes(self) -> Iterator[Annotate]:
-        """Yield the writes that add, update or drop copies.
+        """Yield the writes that add, update or drop the backups of the versions' labels.
 
-        The holders are written first, so that the last copy of a version is never dropped.
+        Docker secrets that keep backups are written before those that lose them, so that a
+        version's last backup is never dropped.
         """
         for secret in sorted(self.existing, key=lambda secret: secret.id not in self.holder_ids):
             present = labels_held_for_others(secret.labels)

@@ -19,11 +19,13 @@ from bridge.model.versions.source import Identity
 def versions_to_compare_flaws(
     name: str, identity: Identity, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[SecretVersion, ...]:
-    """Return the versions that a new value is compared with, to see whether its flaws are new.
+    """Return the versions to compare a new value with, to see whether it is newly damaged.
 
-    These are the newest version, and the newest without a quarantine. Older versions do not count:
-    a blank must not pass because the secret began as a placeholder. The result is empty if the
-    value is approved or already mirrored, so that no flaw holds it.
+    A flaw, such as an empty password, holds a value back only if these versions lack that flaw.
+    They are the newest version, and the newest without a quarantine. Older versions do not count:
+    an empty value must not pass just because the secret began as a placeholder.
+
+    The result is empty if the value is approved or already mirrored, so that no flaw holds it.
     """
     if _is_mirrored_or_approved(name, identity, versions, swarm):
         return ()
@@ -34,13 +36,19 @@ def versions_to_compare_flaws(
 def is_damage_approved(
     verdict: ContentVerdict, name: str, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether a verdict is about damage that an operator has accepted."""
+    """Return whether a value was refused for looking damaged, and has been approved since.
+
+    A value that is already mirrored counts as approved.
+    """
     is_damage = verdict.reason == Reason.CONTENT_DAMAGED
     return is_damage and _is_mirrored_or_approved(name, verdict.identity, versions, swarm)
 
 
 def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | None:
-    """Return the stored verdict that a secret's value looks damaged; None if absent or approved."""
+    """Return the stored refusal of a secret's value that looks damaged, such as an empty one.
+
+    The result is None if there is no such refusal, or if an operator has approved the value.
+    """
     verdict = swarm.verdicts.get(name)
     if verdict is None or verdict.reason != Reason.CONTENT_DAMAGED:
         return None

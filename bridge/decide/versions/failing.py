@@ -36,10 +36,10 @@ def _crashes_since(
 def is_stalled_by_crashes(
     version: SecretVersion, former: Iterable[SecretVersion], swarm: SwarmView, now: float
 ) -> bool:
-    """Return whether only services that fail on a version keep it from becoming good.
+    """Return whether crashing services are all that keeps a version from becoming good.
 
     Args:
-        former: The older versions.
+        former: The secret's older versions. None of them may be in use, or be a rollback target.
     """
     if any(other.id in swarm.used_ids or other.id in swarm.rollback_target_ids for other in former):
         return False  # some services are still moving, or may be rolled back

@@ -16,7 +16,9 @@ from bridge.model.swarm.view import SwarmView
 def held_by_failed_release(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[SecretVersion, Service]]:
-    """Yield a pair of version and service wherever a failed release holds up the version.
+    """Yield (version, service) for each service that lacks a version because its release failed.
+
+    Updating the service would resume the failed release, so the version waits for `retry`.
 
     Args:
         versions: The versions of one secret, newest first.

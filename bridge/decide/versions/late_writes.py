@@ -28,10 +28,11 @@ def rollback_reason(request: OperatorRequest) -> str:
 def rollback_excluding_write(
     write: Identity, versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
 ) -> OperatorRequest | None:
-    """Return the rollback that came after a write to Vault, and so excludes that version.
+    """Return the operator's rollback that rules out a Vault version which is not mirrored yet.
 
-    The result is None if there is no such rollback, or if a `resume` is pending. It is also None if
-    the version is already mirrored, since its own labels then decide.
+    A rollback rules out the versions that were written to Vault before it, even if the bridge had
+    not seen them. The result is None if there is no such rollback, or if a `resume` is pending. It
+    is also None if the version is already mirrored, since its own labels then decide.
     """
     if any(version.identity == write for version in versions):
         return None
@@ -46,7 +47,7 @@ def rollback_excluding_write(
 
 
 def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
-    """Return the labels that quarantine a new Docker secret because a rollback excludes it."""
+    """Return the quarantine labels for a version written before a rollback, but mirrored after."""
     mark = Quarantine(QuarantineCause.OPERATOR, rollback.at, rollback_reason(rollback))
     return {quarantine_label_name(): mark.write(), OPERATOR_REQUEST: rollback.without_queue.write()}
 
@@ -56,9 +57,9 @@ def unmirrored_writes(
 ) -> list[Identity]:
     """Return the versions in Vault that are newer than the newest mirrored version, newest first.
 
-    Deleted versions count: whoever deletes a wrong value and then rolls back wants to leave that
-    value. Versions that an earlier rollback excludes do not count, so that a second rollback goes
-    further back.
+    `rollback` uses them to find the version to leave. Deleted versions are included: whoever
+    deletes a wrong value and then rolls back wants to leave that value. Versions that an earlier
+    rollback has ruled out are not included, so that a second rollback goes further back.
     """
     if not (isinstance(document, KvDocument) and versions):
         return []
@@ -81,10 +82,13 @@ def _is_later_write(write: Identity, other: Identity) -> bool:
 def retargeted_rollback(
     request: OperatorRequest, versions: Sequence[SecretVersion], missed: Sequence[Identity]
 ) -> OperatorRequest | None:
-    """Return a rollback with a corrected target, if Vault had a version that its command missed.
+    """Correct a rollback request whose command did not know Vault's newest version.
 
-    The command then chose a target that is too old. That happens if it ran without Vault while no
-    bridge was running, as before `sync`. The result is None if the target needs no correction.
+    Say that v3 is written but not mirrored. The command takes v2 for the version to leave, and
+    chooses v1. The corrected request returns to v2. That happens if the command ran without Vault
+    while no bridge was running, as before `sync`.
+
+    The result is None if the request needs no correction.
 
     Args:
         missed: Vault's versions that are not mirrored yet, including those that never will be

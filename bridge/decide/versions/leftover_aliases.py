@@ -27,6 +27,6 @@ def leftover_aliases(versions: Iterable[SecretVersion], swarm: SwarmView) -> lis
 
 
 def alias_removal_step(names: Sequence[str]) -> Step:
-    """Return the step that removes leftover aliases."""
+    """Return the advice to remove the named aliases with `docker secret rm`."""
     remove = Shell(("docker", "secret", "rm", *names))
     return Step("remove the alias", remove, when="no stack file names it")

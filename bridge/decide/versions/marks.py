@@ -50,7 +50,7 @@ __all__ = [
 def unused_marks(
     target: SecretTarget, swarm: SwarmView, now: float, *, has_hand_made: bool = False
 ) -> list[Annotate]:
-    """Mark the older versions whose value may be revoked, and withdraw outdated marks.
+    """Return the writes that label older versions ``unused``, or drop that label if it is wrong.
 
     Args:
         has_hand_made: Whether a hand-made Docker secret may hold a former value of the secret's
@@ -76,7 +76,7 @@ def unused_marks(
 
 
 def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVersion]:
-    """Return the older versions that the newest has fully replaced, and that lack ``unused``."""
+    """Return the older versions that the newest has fully replaced, if not yet labelled unused."""
     newest, *older = target.mirrors
     if newest.quarantined:
         return []  # services return to an older version
@@ -154,9 +154,9 @@ def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotat
 
 
 def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[Annotate]:
-    """Quarantine a static password on which tasks fail, so that its role can be rotated again.
+    """Yield the write that quarantines a static role's password because tasks fail on it.
 
-    The quarantine applies to all services.
+    The quarantine applies to all services. It frees the role to be rotated for the next password.
     """
     if target.failing:
         why = "tasks fail on it since its bake, and the next password needs its role"
@@ -172,9 +172,11 @@ def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[
 def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
     """Drop the labels about services that no longer exist, in one write for each version.
 
-    A recreated service has another id, so nothing is rolled back. Only the quarantine for a failure
-    stays, until a newer version is good (I15). That the service is gone is confirmed just before
-    the write: a read may be inconsistent, or come from a manager that lags.
+    A recreated service has another id, so nothing is rolled back. If the removed service had failed
+    on a version, that quarantine stays until a newer version is good (I15).
+
+    Just before the write, the bridge checks again that the service is gone: the first read may have
+    been inconsistent, or have come from a manager that lags.
     """
     chains: list[Chain] = []
     for version in swarm.versions:

@@ -144,7 +144,10 @@ def _store_refusal(name: str, request: OperatorRequest, refused: OperatorRequest
 def _evaluate_request(
     target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str | None:
-    """Return the label writes for a request, why it is refused, or None while it must wait."""
+    """Return the label writes that carry out an operator's request.
+
+    If the request is refused, the result is the reason. It is None while the request must wait.
+    """
     match request.do:
         case RequestCommand.ROLLBACK:
             return _rollback(target, request, context)
@@ -289,9 +292,10 @@ def _rollback(
 def _record_rollback_on_target(
     version: SecretVersion, request: OperatorRequest, target: SecretTarget
 ) -> Iterator[Annotate]:
-    """Yield the write that stores a rollback request in a label of the target version.
+    """Yield the write that stores a rollback request in a label of the version to return to.
 
-    The label excludes versions that were written before the rollback, but are not mirrored yet.
+    Vault may have versions that were written before the rollback, but are not mirrored yet. The
+    label makes the bridge quarantine them when it mirrors them.
     """
     # A second rollback takes over from the first, whose target may now be pruned.
     earlier = (newer.rollback for newer in target.mirrors if newer.order > version.order)
@@ -353,7 +357,14 @@ def _resync(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, .
 
 
 def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | str | None:
-    """Return () if the recreated copy is usable, an error if it is quarantined, else None."""
+    """Check whether `resync` has produced a usable Docker secret of Vault's current version.
+
+    Return () if it has, an error message if that Docker secret is quarantined, and None while it is
+    still awaited.
+
+    Args:
+        shape: The content settings that the Docker secret must have been made with.
+    """
     copies = [v for v in target.mirrors if v.identity == target.current and v.shape == shape]
     if any(version == target.newest_usable and not version.asides for version in copies):
         return ()
@@ -367,9 +378,11 @@ def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | s
 
 
 def _rotate(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
-    """Return the marks that revoke former generations early, or why ``rotate`` is refused.
+    """Return the label writes for a `rotate` request, or the reason why it is refused.
 
-    Once no mark is left to write, the result is None until the new generation exists, and then ().
+    With `--now` or `--revoke-first`, the writes mark former generations for early revocation. Once
+    there is nothing to write, the result is None while the new generation is awaited, and () when
+    it exists.
     """
     if not target.secret.leased:
         name, source = target.secret.name, target.secret.source
@@ -416,7 +429,10 @@ def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -
 
 
 def _is_already_quarantined(version: SecretVersion, why: str, request: OperatorRequest) -> bool:
-    """Return whether an operator's quarantine for all exists, and the request has no new reason."""
+    """Return whether an operator has already quarantined a version for all services.
+
+    The result is False if the request gives a new reason, so that the label is written again.
+    """
     mark = version.asides.get("")
     return (
         mark is not None
@@ -444,9 +460,10 @@ def _quarantine_action(
 def _failed_label(
     version: SecretVersion, service_ids: Collection[str], request: OperatorRequest
 ) -> dict[str, str]:
-    """Return the label ``failed`` if a failure's quarantine is about to be dropped or replaced.
+    """Return the label that remembers a version's failure after an operator's request.
 
-    The label remembers the failure, since the version may fail again.
+    It is needed if the request drops or replaces a quarantine that a failure caused, since the
+    version may fail again. Otherwise the dict is empty.
     """
     marks = (version.asides.get(service_id) for service_id in service_ids)
     return {FAILED: request.at} if any(mark and mark.by in FAILURE_CAUSES for mark in marks) else {}
@@ -532,9 +549,10 @@ def _failed_rollout_labels(version: SecretVersion, swarm: SwarmView) -> set[str]
 def _lift_quarantine_action(
     version: SecretVersion, service_ids: frozenset[str], why: str, request: OperatorRequest
 ) -> Annotate:
-    """Return the write that drops quarantine marks, and the records of manual rollbacks.
+    """Return the write that lifts a version's quarantine for the given services.
 
-    If such a rollout record stayed, the bridge would detect the same manual rollback again.
+    If somebody had rolled a service back by hand, the write also drops its rollout record.
+    Otherwise the bridge would detect the same manual rollback again.
     """
     by_hand = (
         service_id

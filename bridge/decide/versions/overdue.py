@@ -119,10 +119,11 @@ def _version_with_oldest_content(
 
 
 def oldest_running_version(versions: Iterable[SecretVersion], world: World) -> Identity | None:
-    """Return the oldest version that a live task has; None if no running task has any version.
+    """Return the oldest version that a running or starting task has.
 
-    The engine lists new tasks before it starts them. A service that is getting its first version
-    still runs without the secret at that time.
+    The result is None until some task with a version is actually running. The engine lists new
+    tasks before it starts them, and a service that is getting its first version still runs without
+    the secret at that time.
     """
     versions = tuple(versions)
     return _oldest_live(versions, world) if _has_running_task(versions, world) else None

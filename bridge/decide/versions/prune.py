@@ -122,7 +122,7 @@ def _ids_recording_vault_seal(
 
 
 def _newest_good_ids(target: SecretTarget) -> set[str]:
-    """Return the ids of the newest good version, and of the newest that counts as working.
+    """Return the ids of the newest good version and of the newest that is known to work.
 
     A version is left out if services may not return to it. ``retain.versions`` alone would not keep
     these two: while no service runs the secret, any number of untried versions may follow them.
@@ -148,7 +148,8 @@ def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[st
 def _valid_generation_ids(target: SecretTarget) -> set[str]:
     """Return the ids of the generations that are not yet marked as expired or revoked.
 
-    Without its Docker secret, nothing would rotate the static role of a former generation.
+    They must not be pruned. A static role's former password is invalidated by rotating the role,
+    and without the generation's Docker secret the bridge would not know to do that.
     """
     return {version.id for version in target.mirrors if version.leased and not version.leased.ended}
 
@@ -191,9 +192,10 @@ def _file_removals(
 
 
 def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
-    """Return the removals of Docker secrets that hold a file of an incomplete or removed version.
+    """Return removals for Docker secrets left over from a half-created or removed version.
 
-    They free names that the same plan may need for new versions.
+    A version with several files has one Docker secret for each. Removing the leftovers frees names
+    that the same plan may need for new versions.
     """
     return [
         RemoveSecret(
@@ -216,7 +218,10 @@ def _unneeded_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> l
 
 
 def _has_live_lease(version: SecretVersion) -> bool:
-    """Return whether a version's labels are the only record of a valid lease or certificate."""
+    """Return whether a version has a lease or certificate that the bridge must still track.
+
+    The version's labels are the only record of it, so the version must not be pruned.
+    """
     return version.leased is not None and version.leased.is_tracked
 
 
@@ -238,10 +243,10 @@ def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
 def _retained_ids(
     versions: Sequence[SecretVersion], target: SecretTarget, retain: Retain
 ) -> frozenset[str]:
-    """Return the ids of the versions that ``retain.versions`` keeps.
+    """Return the ids of the newest versions, which the setting ``retain.versions`` keeps.
 
-    The limit applies separately to all versions, to the usable versions, and to the usable versions
-    without any failure or quarantine.
+    That many are kept from each of three lists: all versions, the usable versions, and the usable
+    versions without any failure or quarantine.
     """
     # Services are rolled back to these, and a redeployed service begins with the newest of them.
     usable = [v for v in versions if v.id not in target.ended and not v.is_quarantined_for_all]
@@ -254,7 +259,7 @@ def _retained_ids(
 
 
 def _newest_versions(versions: Sequence[SecretVersion], count: int) -> Sequence[SecretVersion]:
-    """Return the ``count`` newest versions; copies of one version count as one."""
+    """Return the ``count`` newest versions. A Vault version that was mirrored twice counts once."""
     if len(versions) <= count:
         return versions
     identities = list(dict.fromkeys(version.identity for version in versions))[:count]

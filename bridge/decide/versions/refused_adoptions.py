@@ -52,7 +52,7 @@ def request_refused_by_guard(
 
 
 def is_final_adoption_refusal(key: str, backoff: Backoff) -> bool:
-    """Return whether a backoff comes from the guard's refusal of an adoption's write.
+    """Return whether a failed action is an adoption's label write that the guard has refused.
 
     That write is not retried, and the refused request already reports the failure.
     """

@@ -19,11 +19,12 @@ def rollback_targets(
 ) -> list[SecretVersion]:
     """Return the usable versions that are older than ``current``, in order of preference.
 
-    They keep the order of ``versions``, which is newest first. Versions that have failed come last,
-    unless the service that ``facts_of`` names has baked on them.
+    Newer versions come first, as in ``versions``. But a version that has failed comes last, unless
+    the service to roll back has baked on it.
 
     Args:
         current: The version to leave; None if it is not mirrored yet.
+        facts_of: Returns the facts about a version, including the service that would get it.
     """
     sound, failed = [], []
     for version in versions:

@@ -15,7 +15,7 @@ from bridge.model.swarm.view import SwarmView
 def version_that_sealed_vault(
     versions: Sequence[SecretVersion], service: Service
 ) -> SecretVersion | None:
-    """Return the version whose failed rollout to a service sealed Vault; None if there is none.
+    """Return the version whose failed rollout to Vault's own service left Vault sealed; or None.
 
     ``versions`` are the versions of one secret, newest first.
     """
@@ -30,7 +30,10 @@ def version_that_sealed_vault(
 def versions_that_sealed_vault(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[SecretVersion]:
-    """Yield, for each service, the version whose failed rollout to it sealed Vault, if any."""
+    """Yield the versions whose failed rollout to Vault's own service left Vault sealed.
+
+    There is at most one for each such service.
+    """
     for service_id in {service_id for version in versions for service_id in version.sealed}:
         service = swarm.service_by_id.get(service_id)
         if service and (version := version_that_sealed_vault(versions, service)):

@@ -16,7 +16,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def stack_labels_to_drop(docker_secret: DockerSecret) -> frozenset[str]:
-    """Return the name of the stack label as a set to drop; empty if the Docker secret lacks it."""
+    """Return the label that ties a Docker secret to a stack, as a set of label names to drop.
+
+    The set is empty if the Docker secret belongs to no stack.
+    """
     return frozenset({STACK_LABEL}).intersection(docker_secret.labels)
 
 

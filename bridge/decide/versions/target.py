@@ -108,14 +108,17 @@ class SecretTarget:
 
     @property
     def all_versions(self) -> tuple[SecretVersion, ...]:
-        """All mirrored versions of the secret, with ``others`` last."""
+        """All mirrored versions, with those of a former source or lost in a Vault restore last."""
         return (*self.mirrors, *self.others)
 
     own = all_versions  # released name
 
     @property
     def newest_usable(self) -> SecretVersion | None:
-        """The newest version that is neither in ``ended`` nor quarantined for all; or None."""
+        """The newest version that is neither a retired credential nor quarantined for all services.
+
+        It is None if there is no such version.
+        """
         for version in self.mirrors:
             if not version.is_quarantined_for_all and version.id not in self.ended:
                 return version
@@ -125,7 +128,7 @@ class SecretTarget:
 
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
-        """The versions that an operator's latest rollback quarantined for all, newest first."""
+        """The versions that an operator's latest `rollback` has quarantined, newest first."""
         versions = []
         for version in self.mirrors:
             if version.rolled_back:
@@ -155,7 +158,10 @@ class SecretTarget:
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
-        """Return this cycle's facts about a version, for ``withholding_cause``."""
+        """Return whether a version is deleted in Vault, and whether its credential is invalid.
+
+        These facts help to decide whether the version is withheld.
+        """
         deletion = self.deletions.get(version.id, Deletion.NONE)
         return VersionFacts(deletion=deletion, is_credential_invalid=version.id in self.ended)
 
@@ -174,10 +180,11 @@ class SecretTarget:
         return next((other for other in targets if other.counts_as_working), None)
 
     def ids_quarantined_by_adoption(self, service_id: str) -> set[str]:
-        """Return the ids of the versions that only an adoption has quarantined for a service.
+        """Return the ids of the versions that are kept from a service only to spare it a restart.
 
-        The bridge does not update the service to these versions. If the service gets one in another
-        way, the bridge does not roll the service back.
+        If a service uses an older Docker secret when that is adopted, the newer versions are
+        quarantined for the service. The bridge does not update the service to them. If the service
+        gets one in another way, the bridge does not roll it back.
         """
         return ids_quarantined_by_adoption(self.mirrors, service_id)
 
@@ -283,9 +290,10 @@ def find_target(
 def _current_in_vault(
     secret: DesiredSecret, vault: VaultView, now: float
 ) -> tuple[int | None, Identity | None, Hold | None]:
-    """Return Vault's current version number, its identity, and a hold if it cannot be used.
+    """Return the number and identity of Vault's current version, and a hold if it is unusable.
 
-    With a hold, the identity is None. Both are None if the source has no current version to mirror.
+    With a hold, the identity is None. Identity and hold are both None if the source has no current
+    version to mirror.
     """
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
@@ -315,10 +323,11 @@ def _deletions_seen_before_outage(
     memory: Memory,
     now: float,
 ) -> dict[str, Deletion]:
-    """Return the versions that count as deleted because their path was missing before an outage.
+    """Return the deletions implied by a path that was missing just before Vault went down.
 
-    The result is by version id, and empty while Vault answers. No label records these deletions if
-    the outage began before a second read confirmed them, or while many paths were missing.
+    The result is by version id, and empty while Vault answers. These deletions come from memory,
+    because they may not have reached a label. None is written before a second read confirms the
+    missing path, or while many paths are missing at once.
     """
     confirmation = memory.second_looks.get(secret.name)
     document = vault.result_for(secret.source)
@@ -347,7 +356,10 @@ def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
 def _target_for_current_version(
     target: SecretTarget, current: Identity, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
-    """Return the target, with the action or hold that Vault's current version calls for."""
+    """Add the action that mirrors Vault's current version to a target, or a hold if it cannot be.
+
+    Usually that version is mirrored already, and the target is returned unchanged.
+    """
     secret = target.secret
     order = current.order
     higher = tuple(version for version in target.mirrors if order < version.identity.order)
@@ -382,9 +394,13 @@ def _with_creation(
     swarm: SwarmView,
     memory: Memory,
 ) -> SecretTarget:
-    """Return the target with the action that mirrors a new version, or redoes it for ``resync``.
+    """Add the action that creates a Docker secret for Vault's current version to a target.
 
-    If the Docker secret cannot be created, the target has the reason instead.
+    If the Docker secret cannot be created, the target gets the reason instead.
+
+    Args:
+        copies: The Docker secrets that this Vault version already has. If there are any, an
+            operator's `resync` has asked for another.
     """
     remade = copies[0].remade + 1 if copies else 0
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
@@ -419,10 +435,13 @@ def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: Swarm
 def _files_services_need(
     version: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[str]:
-    """Yield the files of a version that services still have to get.
+    """Yield the names of a version's files that some service has yet to get.
 
-    A service needs the files that it has from an older version. If the version's first Docker
-    secret was removed, a listed service also needs the configured files that it lacks.
+    A service needs each file that it still has from an older version.
+
+    A version has one Docker secret for each file, and the first holds the version's labels. If that
+    one was removed, each service in the secret's entry also needs the configured files that it does
+    not have from this version.
     """
     for other in swarm.versions_of(version.instance, version.secret):
         if other.order < version.order:
@@ -454,11 +473,14 @@ def _with_removed_version_recreated(
 def _was_written_after_restore(
     current: Identity, copies: tuple[SecretVersion, ...], higher: tuple[SecretVersion, ...]
 ) -> bool:
-    """Return whether Vault's current version was written after the versions in ``higher``.
+    """Return whether Vault's current version was written after a restore from a snapshot.
 
-    Those are the mirrored versions with higher numbers. If it was, Vault was restored from a
-    snapshot and written to since. Otherwise Vault shows an older version, as a lagging standby
-    does.
+    That is so if it is more recent than the mirrored versions with higher numbers. Otherwise Vault
+    merely shows an older version, as a lagging standby does.
+
+    Args:
+        copies: The Docker secrets that mirror the current version, if any.
+        higher: The mirrored versions with higher numbers.
     """
     for version in higher:
         if parse_nanoseconds(current.created) <= parse_nanoseconds(version.identity.created):
@@ -488,7 +510,11 @@ def missing_service_message(
 def _is_resync_due(
     secret: DesiredSecret, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether a ``resync`` is pending, and no copy has the configured content yet."""
+    """Return whether a pending `resync` still has to recreate Vault's current version.
+
+    It has to unless one of ``copies``, that version's existing Docker secrets, was made with the
+    content settings that are configured now.
+    """
     request = swarm.pending_request(RequestCommand.RESYNC, secret.name)
     if request is None or request.shape != secret.content.shape:
         return False
@@ -514,7 +540,7 @@ def _create_action_or_hold(
     """Return the action that mirrors a version, or the hold that says why it cannot be mirrored.
 
     Args:
-        remade: The copy number, see ``SecretVersion.remade``.
+        remade: How often this Vault version has been recreated; 0 for its first Docker secret.
     """
     secret = target.secret
     verdict = content_verdict_for(secret, current, swarm, memory)
@@ -581,10 +607,10 @@ def _as_resync(
 def _copy_to_compare(
     target: SecretTarget, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
-    """Return the existing copy of a version that ``resync`` compares the new bytes with.
+    """Return the existing Docker secret of a version that `resync` compares the new bytes with.
 
-    If the bytes are equal, no new copy is needed. The result is None if the existing copy could not
-    take the place of a new copy.
+    If the bytes are equal, `resync` need not create another Docker secret. The result is None if
+    equal bytes would not suffice: the existing one was removed, or has another template driver.
     """
     usable = target.newest_usable
     former = usable if usable is not None and usable in copies else copies[0]
@@ -630,10 +656,10 @@ def secret_occupying_name(
 def content_verdict_for(
     secret: DesiredSecret, identity: Identity, swarm: SwarmView, memory: Memory
 ) -> ContentVerdict | None:
-    """Return the verdict that refused a version's content; None if there is none.
+    """Return the record that a Vault version's content was refused; None if it was not.
 
-    The verdict comes from memory or the state config. It counts only if it was reached with the
-    content settings that the secret has now.
+    The record comes from memory or the state config. It counts only if the content was checked with
+    the settings that the secret has now.
     """
     for verdict in (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)):
         if verdict and verdict.identity == identity and verdict.shape == secret.content.shape:

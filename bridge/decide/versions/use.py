@@ -100,9 +100,9 @@ def must_delay_success(version: SecretVersion, swarm: SwarmView, now: float) -> 
 def tasks_that_may_hide_crashes_on(
     version: SecretVersion, swarm: SwarmView, now: float
 ) -> Iterator[Task]:
-    """Yield the young tasks of a version's services whose predecessors may have crashed unseen.
+    """Yield the recently started tasks that may be part of an unseen crash loop on a version.
 
-    Swarm's task history may be too short to show a crash loop.
+    Swarm keeps few finished tasks, so it may have dropped the crashed tasks that these replaced.
     """
     for history in swarm.histories_on(version.id):
         yield from history.tasks_that_may_hide_crashes(now)
@@ -130,7 +130,10 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
 def _was_other_version_unproven(
     other: SecretVersion, newest: SecretVersion, service_id: str
 ) -> bool:
-    """Return whether a service had yet to prove another secret's version."""
+    """Return whether a service had yet to prove ``other``, a version of another of its secrets.
+
+    A failed task then does not count against ``newest``, the version that is being judged.
+    """
     if other.is_rollout_complete or other.has_baked(service_id):
         return False
     # A former version that came with a deploy never gets a record, however long it has worked.
@@ -147,13 +150,13 @@ def services_with_untried_files(
     *,
     undecided: Collection[str] = (),
 ) -> list[str]:
-    """Return the names of the services that need a file of a version that no task has tried.
+    """Return the names of the services that need a file of a version that no task has run with.
 
     A service that skipped the update, because its files were unchanged, proves only those files.
-    The files of a leased credential make up one login, so trying any of them proves all.
+    The files of a leased credential make up one login, so running with any of them proves all.
 
     Args:
-        undecided: Ids of the services whose tasks do not count yet.
+        undecided: Ids of the services whose tasks do not count as proof yet.
     """
     takes = _files_of_jobs_and_unplaced(version, swarm)
     tried = _files_proved_earlier(version, swarm)
@@ -182,7 +185,10 @@ def _files_of_jobs_and_unplaced(version: SecretVersion, swarm: SwarmView) -> dic
 
 
 def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
-    """Return the files whose content dates show that they equal those of a good version."""
+    """Return the names of a version's files that are unchanged since a good version.
+
+    A file counts as unchanged if it has the same content date in both versions.
+    """
     if version.dated is None:
         return set()
     versions = swarm.versions_of(version.instance, version.secret)
@@ -213,7 +219,10 @@ def _services_with_files(
 
 
 def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a service has run a task on a version, given that its update has finished."""
+    """Return whether a service has run a task with a version.
+
+    The caller must know that the service's update has finished.
+    """
     if version.has_baked(service.id):
         return True
     if service.completed and not service.is_job:

@@ -20,7 +20,7 @@ from bridge.model.versions.documents import Deletion
 
 
 class HandoutPurpose(Enum):
-    """The way in which a version would reach a task."""
+    """The way in which a version would reach a task, such as a rollout, a rollback or a deploy."""
 
     ROLLOUT = auto()  # the bridge moves a service, or an alias, forward to it
     ROLLBACK = auto()  # the bridge returns a service to it
@@ -138,7 +138,10 @@ def is_usable(version: SecretVersion, purpose: HandoutPurpose, facts: VersionFac
 
 
 def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:
-    """Return ``deletion``, or ``NONE`` if an operator accepted it in a rollback to the version."""
+    """Return a version's deletion state, ignoring a deletion that an operator has accepted.
+
+    An operator accepts it by rolling back to the version although it is deleted or destroyed.
+    """
     return Deletion.NONE if deletion == version.allowed else deletion
 
 
