@@ -172,7 +172,7 @@ def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether a correct deploy has finished since a stale deploy, which can be forgotten."""
+    """Return whether a stale deploy can be forgotten, since a later, correct one has finished."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
     if service.torn or deploy.named in aliases:
         return False
@@ -289,7 +289,8 @@ def _latest_deploy(
 def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
     """Return whether a service got a retired version from a new deploy, not the recorded one.
 
-    A repetition of the recorded deploy counts as new only if it has changed something.
+    A later deploy of the same version counts as new only if a rollback or a repair is involved, or
+    the warning about the recorded one has expired.
     """
     if use.started <= stored.started:
         return False

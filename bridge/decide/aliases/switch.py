@@ -322,9 +322,9 @@ class _AliasSwitch:
         return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
 
     def _previous_spec_users(self) -> list[Service]:
-        """Return the services whose previous spec, which Swarm rolls back to, names an old alias.
+        """Return the services that Swarm would roll back to a spec with an outdated alias.
 
-        The switch writes a label to each of them, which makes Swarm replace the previous spec.
+        The switch writes a label to each of them, which makes Swarm replace that previous spec.
         Services that such a write would disturb are left out.
         """
         by_id: dict[str, Service] = {}

@@ -41,7 +41,7 @@ _LEAKED_VALUE_ADVICE = (
 
 
 class BadRequest(BridgeError):
-    """The error for an operator's request in Vault that is invalid, or that is out of date."""
+    """A request in Vault is invalid, out of date, or cannot be carried out as its writer meant."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

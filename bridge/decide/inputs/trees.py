@@ -174,9 +174,9 @@ class _NameResolver:
     def names_kept_without_service(self, vault: VaultView) -> Iterator[str]:
         """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
 
-        These are the secrets with an alias. If a tree is set to mirror all its paths, but Vault
-        cannot list all of them, its mirrored secrets stay too. A name is left out once its path is
-        known to be gone, or after `forget`.
+        These are the secrets with an alias. If a tree is set to mirror all its paths, but
+        cannot be fully listed or exceeds ``max_secrets``, its mirrored secrets stay too. A name is
+        left out once its path is known to be gone, or after `forget`.
         """
         for tree in self.configured.trees:
             unlisted = self._unlisted_folders(tree, vault)
@@ -195,7 +195,7 @@ class _NameResolver:
         """Yield the versions that keep a tree's secret mirrored even if no service uses it.
 
         These are the versions that an alias holds. If the tree is set to mirror all its paths, but
-        Vault could not list all of them, every existing version counts.
+        cannot be fully listed or exceeds ``max_secrets``, every existing version counts.
         """
         swarm = self.swarm
         ids = (
@@ -269,7 +269,7 @@ class _NameResolver:
 
         Args:
             lower: The name in lower case.
-            alone: Whether no other path competes with ``chosen`` for the name.
+            alone: Whether ``chosen`` is the only path for the name, or is already mirrored as it.
         """
         if lower in self.entries:
             return ", which is listed below `secrets`"
@@ -354,7 +354,7 @@ def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
 
 
 def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -> dict[str, Hold]:
-    """Return a hold for each tree that cannot be listed or is too large, by its name pattern."""
+    """Return a hold for each tree that cannot be fully listed or is too large, by name pattern."""
     holds = (_tree_hold(tree, vault.result_for(tree.place), listed.counts[tree]) for tree in trees)
     return {hold.secret: hold for hold in holds if hold}
 

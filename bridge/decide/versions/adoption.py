@@ -73,7 +73,7 @@ def adoptable_for(
     patterns: Iterable[str],
     owners: Mapping[str, str],
 ) -> list[DockerSecret]:
-    """Return the hand-made Docker secrets that a configured secret could adopt, newest first.
+    """Return the Docker secrets that a configured secret could adopt, newest first.
 
     They are found by name: any name of the secret, or one that matches ``patterns``. Docker secrets
     that belong to another entry of the configuration are left out.

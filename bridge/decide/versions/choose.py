@@ -196,7 +196,7 @@ def _ids_replaced_since_adoption(last_good: SecretVersion, target: SecretTarget)
     """Return the ids of the older adopted versions that services still used at the adoption.
 
     A deploy or `resume` may since have moved those services to ``last_good``, the newest version
-    that is known to work. The set is empty if a rotation created ``last_good``, since that rotation
+    that is known to work. The set is empty if ``last_good`` got its value in a rotation, which
     has already recorded the versions that it replaced.
     """
     if last_good.since and last_good.since.rotated:

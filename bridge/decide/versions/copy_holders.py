@@ -34,12 +34,12 @@ from bridge.model.versions.labels import (
 )
 
 COPIED_LABEL_PREFIXES = (COPY, FOREIGN_LABELS)
-"""The prefixes of the labels in which a Docker secret backs up other Docker secrets' labels."""
+"""The prefixes of the labels in which a Docker secret copies other Docker secrets' labels."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class CopyHolders:
-    """The backups of one secret's labels, and the Docker secrets that should store them.
+    """The copies of one secret's labels, and the Docker secrets that should store them.
 
     A clean-up of the swarm may remove a version that no service names, and its labels with it. So
     the secret's other Docker secrets, the holders, store copies of those labels.
@@ -64,7 +64,7 @@ class CopyHolders:
 
     @cached_property
     def holder_ids(self) -> set[str]:
-        """Ids of the Docker secrets that should store backups of other versions' labels.
+        """Ids of the Docker secrets that should store copies of other versions' labels.
 
         These are the Docker secrets that a service's spec names, and those that a rollout or deploy
         may put there next: the aliases, the newest version and the newest good version.
@@ -78,18 +78,18 @@ class CopyHolders:
 
     @cached_property
     def copies(self) -> dict[str, str]:
-        """The labels that back up the versions' labels, one for each version that needs a backup.
+        """The copies of the versions' labels, as one label for each version that needs a copy.
 
-        Each Docker secret in ``holder_ids`` stores all of them, except the backup of itself.
+        Each Docker secret in ``holder_ids`` stores all of them, except the copy of its own labels.
         """
         copied = [version for version in self.versions if self._is_copied(version)]
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
     @cached_property
     def copies_for_state_config(self) -> dict[str, str]:
-        """The label backups that the state config keeps while no service has the secret.
+        """The label copies that the state config should keep while no spec names the secret.
 
-        A clean-up could then remove all of the secret's Docker secrets, and the backups on them.
+        A clean-up could then remove all of the secret's Docker secrets, and the copies on them.
         """
         if self.in_specs:
             return {}
@@ -119,9 +119,9 @@ class CopyHolders:
         return bool(self._aliases) and version in good[:2]
 
     def copy_of(self, version: SecretVersion) -> dict[str, str]:
-        """Return the label that backs up all of a version's labels, as a dict of one entry.
+        """Return the label that holds a copy of a version's labels, as a dict of one entry.
 
-        The dict is empty for an adopted version that is itself an alias, which needs no backup.
+        The dict is empty for an adopted version that is itself an alias, which needs no copy.
         """
         secret = version.read_from
         if secret is None or Alias.read(secret):
@@ -145,10 +145,10 @@ class CopyHolders:
         return latest
 
     def label_writes(self) -> Iterator[Annotate]:
-        """Yield the writes that add, update or drop the backups of the versions' labels.
+        """Yield the writes that add, update or drop the copies of the versions' labels.
 
-        Docker secrets that keep backups are written before those that lose them, so that a
-        version's last backup is never dropped.
+        Docker secrets that keep copies are written before those that lose them, so that a
+        version's last copy is never dropped.
         """
         for secret in sorted(self.existing, key=lambda secret: secret.id not in self.holder_ids):
             present = labels_held_for_others(secret.labels)
@@ -180,7 +180,7 @@ class CopyHolders:
 
 
 def labels_held_for_others(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return those of a Docker secret's labels that back up other Docker secrets' labels."""
+    """Return those of a Docker secret's labels that are copies of other Docker secrets' labels."""
     return {
         label: text for label, text in labels.items() if label.startswith(COPIED_LABEL_PREFIXES)
     }

@@ -18,7 +18,8 @@ def held_by_failed_release(
 ) -> Iterator[tuple[SecretVersion, Service]]:
     """Yield (version, service) for each service that lacks a version because its release failed.
 
-    Updating the service would resume the failed release, so the version waits for `retry`.
+    Updating the service would resume the failed release, so the version waits for `retry`, or for
+    the release to work.
 
     Args:
         versions: The versions of one secret, newest first.

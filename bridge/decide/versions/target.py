@@ -115,9 +115,9 @@ class SecretTarget:
 
     @property
     def newest_usable(self) -> SecretVersion | None:
-        """The newest version that is neither a retired credential nor quarantined for all services.
+        """The newest version that is neither a withheld generation nor quarantined for all.
 
-        It is None if there is no such version.
+        Only versions from the configured source count. It is None if there is no such version.
         """
         for version in self.mirrors:
             if not version.is_quarantined_for_all and version.id not in self.ended:
@@ -128,7 +128,7 @@ class SecretTarget:
 
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
-        """The versions that an operator's latest `rollback` has quarantined, newest first."""
+        """The versions that an operator's latest `rollback` quarantined for all, newest first."""
         versions = []
         for version in self.mirrors:
             if version.rolled_back:
@@ -158,7 +158,7 @@ class SecretTarget:
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
-        """Return whether a version is deleted in Vault, and whether its credential is invalid.
+        """Return whether a version is deleted in Vault, and whether its credential is unusable.
 
         These facts help to decide whether the version is withheld.
         """
@@ -326,7 +326,7 @@ def _deletions_seen_before_outage(
     """Return the deletions implied by a path that was missing just before Vault went down.
 
     The result is by version id, and empty while Vault answers. These deletions come from memory,
-    because they may not have reached a label. None is written before a second read confirms the
+    because they may not have reached a label. No label is written before a second read confirms the
     missing path, or while many paths are missing at once.
     """
     confirmation = memory.second_looks.get(secret.name)
@@ -513,7 +513,7 @@ def _is_resync_due(
     """Return whether a pending `resync` still has to recreate Vault's current version.
 
     It has to unless one of ``copies``, that version's existing Docker secrets, was made with the
-    content settings that are configured now.
+    content settings that are configured now, and is either the newest usable one or quarantined.
     """
     request = swarm.pending_request(RequestCommand.RESYNC, secret.name)
     if request is None or request.shape != secret.content.shape:

@@ -187,7 +187,8 @@ def _files_of_jobs_and_unplaced(version: SecretVersion, swarm: SwarmView) -> dic
 def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
     """Return the names of a version's files that are unchanged since a good version.
 
-    A file counts as unchanged if it has the same content date in both versions.
+    A file counts as unchanged if it has the same content date in both versions, unless they
+    differ in a trailing newline.
     """
     if version.dated is None:
         return set()
