@@ -11,7 +11,7 @@ from bridge.model.versions.documents import IssuerDocument
 
 
 def has_outdated_ca_chain(version: SecretVersion, content: Content, context: Context) -> bool:
-    """Return whether a file of a certificate holds a chain that Vault has changed since."""
+    """Return whether a certificate's Docker secret holds a CA chain that has changed in Vault."""
     source, leased = version.identity.source, version.leased
     issuer = context.vault.paths.get(source)
     if not (isinstance(issuer, IssuerDocument) and issuer.chain and leased):

@@ -32,7 +32,11 @@ MAX_REISSUES_FOR_CRASHES = 3
 
 
 def services_failing_on_good_lease(version: SecretVersion, context: Context) -> list[Service]:
-    """Return the services that crash on a good lease, unless an update may be the cause."""
+    """Return the services whose tasks crash on a leased credential that is already good.
+
+    A service is left out if its own update, or another credential that it has lost, may be the
+    cause.
+    """
     if not (version.is_rollout_complete and version.identity.source.has_lease):
         return []
     swarm, now = context.swarm, context.now
@@ -52,11 +56,12 @@ def services_failing_on_good_lease(version: SecretVersion, context: Context) -> 
 
 
 def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
-    """Return whether a task's exit with 0 may be a worker's, although a server is presumed.
+    """Return whether a task that exited with 0 may be a worker's that simply finished its run.
 
-    Such an exit must not cause a new credential. A worker without a ``kind`` would otherwise get
-    one after each run. It would never exit twice on one version, which is how the bridge learns
-    that it may be no server.
+    This concerns a service without a ``kind``, which the bridge presumes to be a server. Such an
+    exit must not cause a new credential, or a worker would get one after each run. The worker would
+    then never exit twice on one version, and only a second exit shows the bridge that it may be no
+    server.
     """
     service = swarm.service_by_id[task.service_id]
     if not (service.presumed_kind and task.exited_with_0):
@@ -67,8 +72,8 @@ def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
 def _awaits_replacement(service: Service, context: Context) -> bool:
     """Return whether a service has a lost credential whose replacement may still work.
 
-    That is so unless the newest version of that secret is quarantined. A lease that only one lookup
-    has missed counts as lost here.
+    The replacement may work unless the newest version of that secret is quarantined. A lease counts
+    as lost here as soon as one lookup has not found it.
     """
     swarm = context.swarm
     for secret_id in service.secret_ids:
@@ -87,7 +92,7 @@ def _awaits_replacement(service: Service, context: Context) -> bool:
 
 
 def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> str | None:
-    """Return a message if crashes on a good lease call for a new credential; else None.
+    """Return a message if tasks crash on a good credential, so that a new one is due; else None.
 
     The result is also None after ``MAX_REISSUES_FOR_CRASHES`` new credentials have not helped.
     """
@@ -98,10 +103,11 @@ def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> st
 
 
 def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
-    """Return how many generations in a row crashes will have caused, counting the next one.
+    """Return how many credentials in a row were issued because of crashes, including the next one.
 
-    The result is 0 if no service crashes on the version. The next generation stores it as
-    ``Leased.crashes``.
+    Say that tasks crashed on `db_v3`, so `db_v4` was issued, and now they crash on `db_v4`. The
+    result for `db_v4` is 2. It is 0 if no service crashes on the version. The next generation
+    stores the result as ``Leased.crashes``.
     """
     services = services_failing_on_good_lease(version, context)
     if not services:

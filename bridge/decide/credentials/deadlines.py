@@ -36,7 +36,8 @@ class ReplacementObstacle:
     """The reason why a credential in use may not be replaced before it expires.
 
     Attributes:
-        reason: The reason whose advice is shown to operators; None for that of ``LeaseEnding``.
+        reason: The reason whose advice is shown to operators; None to show the advice for
+            ``LeaseEnding``.
         steps: The advice for operators; empty if the reason's usual advice fits.
     """
 
@@ -109,7 +110,10 @@ def credential_deadlines(
 
 
 def _services_holding(version: SecretVersion, context: Context) -> Iterator[Service | None]:
-    """Yield the services whose spec or tasks have a credential; None if only an alias has it."""
+    """Yield each service whose spec or tasks have this version's credential.
+
+    If no service has it but an alias does, yield a single None.
+    """
     if version.leased is None:
         return  # a plain value, from before the secret was leased
     swarm = context.swarm
@@ -129,7 +133,7 @@ def _services_holding(version: SecretVersion, context: Context) -> Iterator[Serv
 
 
 class _ReplacementOutlook:
-    """Answers from a cycle's actions and holds whether each credential will be replaced."""
+    """Predicts whether each credential will be replaced, from this cycle's actions and holds."""
 
     def __init__(
         self, generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
@@ -181,7 +185,10 @@ class _ReplacementOutlook:
     def obstacle(
         self, generation: Generation, lifetime: Lifetime, service: Service | None
     ) -> ReplacementObstacle | None:
-        """Return why a service or alias may get no successor to a generation; None if it will."""
+        """Return what may keep a service's credential from being replaced; None if nothing does.
+
+        ``service`` is None if only an alias has the credential.
+        """
         version = generation.mirror
         name = self._successor_secret_name(version, service)
         holder = service.name if service else ""
@@ -217,9 +224,10 @@ class _ReplacementOutlook:
         return self._new_names.get((service.id, version.id), version.secret)
 
     def _foreseeable_obstacle(self, name: str) -> ReplacementObstacle | None:
-        """Return the obstacle that the secret's next replacement will meet; None without one.
+        """Return what will block the next replacement of a secret's credential; None if nothing.
 
-        The obstacles are a pause, lost state, unwritable evidence, and an earlier refusal.
+        An operator may have paused the secret, the bridge may have lost its stored state, the
+        evidence for auditors may be unwritable, or an earlier attempt may have been refused.
         """
         swarm = self._context.swarm
         if pause := pause_of(swarm.pauses, name):
@@ -290,8 +298,11 @@ def _obstacle_in_vault(
 ) -> ReplacementObstacle | None:
     """Return the problem in Vault that lets a credential expire; None without one.
 
-    The credential cannot be looked up or renewed, Vault rotates both roles of its static pair at
-    once, or no successor would last longer.
+    There are three such problems:
+
+    - The credential cannot be looked up or renewed.
+    - Services alternate between two static roles, and Vault rotates both at the same time.
+    - A new credential would expire no later than this one.
     """
     failure = lifetime.lookup_failure
     if failure and failure.reason not in (Reason.LOOKING_AGAIN, Reason.UNMAPPED):

@@ -58,7 +58,10 @@ class RotationSchedule:
     by_expiry: bool = False
 
     def is_due(self, now: float) -> bool:
-        """Return whether the due time has passed, ignoring windows and open rotations."""
+        """Return whether the next credential is due, even if it still has to wait.
+
+        It may have to wait for a rollout window, or for the previous rotation to finish.
+        """
         return self.at is not None and self.at <= now
 
     has_come = is_due  # released name
@@ -66,7 +69,8 @@ class RotationSchedule:
     def window_hold_until(self, windows: Sequence[Window], now: float) -> float | None:
         """Return until when ``rollout.windows`` delays the next generation; None if it does not.
 
-        That is the next opening of a window, or ``forced_at`` if that comes first.
+        The delay ends when the next window opens. It ends earlier if the credential in use is about
+        to expire (``forced_at``).
         """
         opening = next_window_opening(windows, now)
         if opening is None or self.forced_at is None:
@@ -86,7 +90,8 @@ def rotation_schedule_of(
     2. When the credential in use reaches the age of ``rotate_every``.
     3. At once after a write to ``rotate_on``, or if the credential in use is outdated, has a former
        CA chain, or seems to make tasks crash.
-    4. After an operator's rollback, rules 1 to 3 do not apply. Only ``forced_at`` remains.
+    4. After an operator's rollback, rules 1 to 3 do not apply. A new generation is then issued only
+       shortly before the credential in use expires (``forced_at``).
     5. At once, in any case, if the secret's alias cannot get the value of the credential in use.
     """
     if target.secret.aliases:
@@ -153,7 +158,11 @@ def is_retry_requested_in_vault(
 def pending_rotate_on_request(
     target: SecretTarget, newest: SecretVersion, vault: VaultView
 ) -> RotationRequest | None:
-    """Return the version of ``rotate_on`` that requests a successor to ``newest``, if any."""
+    """Return the request for a new credential that a write to the ``rotate_on`` path has made.
+
+    The result is None if there is no such write, or if the newest credential was issued for that
+    write or after it.
+    """
     path = target.secret.lease.rotate_on
     document = vault.paths.get(path) if path else None
     if path is None or not isinstance(document, KvDocument):
@@ -164,9 +173,9 @@ def pending_rotate_on_request(
 def unanswered_rotation_request(
     path: Source, document: KvDocument, newest: SecretVersion
 ) -> RotationRequest | None:
-    """Return the latest write to a ``rotate_on`` path as a request; None if it is answered.
+    """Return the latest write to a ``rotate_on`` path, if it still calls for a new credential.
 
-    ``newest`` answers a write if it was issued for that write, or after it.
+    The result is None if the ``newest`` credential was issued for that write, or after it.
     """
     if document.current not in document.versions:
         return None
@@ -180,9 +189,10 @@ def unanswered_rotation_request(
 def _requests_count_from(version: SecretVersion) -> float:
     """Return the time after which a write to ``rotate_on`` requests a successor to this version.
 
-    The time is on Vault's clock. A static password may be much older than its Docker secret, so a
-    label names the last request that the password answers. Without that label, if the Docker secret
-    is much younger than its password, the engine's creation time of the Docker secret counts.
+    That is normally the time at which Vault made the credential, on Vault's clock. But a static
+    role's password may be much older than its Docker secret. So a label stores the time of the last
+    write that the password has dealt with, and only later writes count. If that label is missing
+    and the password is much older, only writes after the creation of the Docker secret count.
     """
     created = parse_nanoseconds(version.identity.created) / 1e9
     if version.identity.source.ending != InvalidatedBy.ROTATION:
@@ -265,11 +275,12 @@ SCHEDULE_TOLERANCE = 30.0
 
 @dataclass(frozen=True, slots=True)
 class IdleRoleRotation:
-    """A rotation that Vault has scheduled for the role of a static pair that is not in use.
+    """Vault's own scheduled rotation of the static role that services are not using.
 
-    It matters if it comes no later than the expiry of the password in use. When the bridge rotates
-    a role, that restarts a ``rotation_period``, but does not postpone a ``rotation_schedule``. So
-    if services switch to the idle role, their new password may expire before the old one.
+    Services alternate between two static roles, and the one not in use is the idle role. If Vault
+    rotates that role before the password in use expires, services that switch to it may get a
+    password that expires even sooner. The bridge cannot postpone that: its own rotation of a role
+    restarts a ``rotation_period``, but does not move a ``rotation_schedule``.
 
     Attributes:
         at: The time of Vault's rotation, seconds since the epoch.
@@ -286,9 +297,10 @@ class IdleRoleRotation:
 
 
 def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleRotation | None:
-    """Return Vault's scheduled rotation of a static pair's idle role; None if it does not matter.
+    """Return Vault's scheduled rotation of the static role that this generation does not use.
 
-    The rotation matters if it comes no later than the expiry of this generation's password.
+    Services alternate between two static roles. The result is None unless Vault rotates the other
+    one no later than this generation's password expires.
     """
     document, leased = (
         context.vault.paths.get(generation.mirror.identity.source),

@@ -106,7 +106,10 @@ def _alarm_lead_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: f
 
 
 def _alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -> Iterator[Hold]:
-    """Yield an alarm for each holder of one credential, with a message that names them all."""
+    """Yield an expiry alarm for each service or alias that has one and the same credential.
+
+    ``alike`` has a deadline for each of them. Every alarm's message names them all.
+    """
     first = alike[0]
     obstacle, failure = first.obstacle, first.lifetime.lookup_failure
     is_undated = first.lifetime.expires_at is None and not first.lifetime.is_invalid
@@ -180,8 +183,9 @@ def services_at_risk_in_outage(
 ) -> Iterator[tuple[str, Reason]]:
     """Yield the name of each service whose credential may have expired in an outage of Vault.
 
-    That is so once the outage has raised the secret's expiry alarm, or, for a command, once the
-    leader reports the outage. Each name comes with the reason why Vault is unavailable.
+    Each name comes with the reason why Vault is unavailable. A service is included once the outage
+    has raised its secret's expiry alarm. A command such as ``status`` does not know the leader's
+    alarms, so there it is enough that the leader reports the outage.
     """
     for deadline in deadlines:
         alarm = alarms.get(deadline.secret)
@@ -196,9 +200,10 @@ def services_at_risk_in_outage(
 def with_expiry_in_outage_message(
     errors: VaultErrors, deadlines: Iterable[CredentialDeadline], context: Context
 ) -> VaultErrors:
-    """Return Vault's errors, with the first expiry of a credential added to an outage's message.
+    """Return the errors from Vault, with the earliest credential expiry added if Vault is down.
 
-    The leader publishes that message, since commands cannot look up the expiry during the outage.
+    The leader publishes the extended message, since commands such as ``status`` cannot look up the
+    expiry during the outage.
     """
     outage = errors.get(ALL_SECRETS)
     in_use = [deadline for deadline in deadlines if deadline.service]

@@ -72,10 +72,11 @@ class LeaseDecision:
 
 
 def generations_by_name(context: Context) -> dict[str, list[Generation]]:
-    """Return all generations of this bridge, each with its stage.
+    """Return all generations of this bridge by secret name, newest first.
 
-    This includes those of a former role, and of secrets that left the configuration. A version of a
-    leased secret that has no readable lease counts as ended.
+    This includes those of a role that is no longer configured, and of secrets that left the
+    configuration. If a leased secret has a version whose labels name no readable lease, that
+    version is included with the stage ``ENDED``.
     """
     leased = {s.name for s in context.desired.secrets if s.leased or s.content.lease}
     versions = [v for v in context.own_versions if v.leased or v.secret in leased]
@@ -97,7 +98,10 @@ def configured_source_generations(
 def with_credentials_to_issue(
     targets: Sequence[SecretTarget], generations: Generations, context: Context
 ) -> list[SecretTarget]:
-    """Return the targets, each with its usable generations and any credential to issue now."""
+    """Decide for each leased secret which credentials are usable, and whether to issue one now.
+
+    The result is ``targets``, with those decisions filled in.
+    """
     for_scheduling = {
         t.secret.name: _generations_for_scheduling(t, generations, context.swarm)
         for t in targets
@@ -202,10 +206,11 @@ def plan_lease_actions(
 
 
 def keep_rollout_targets(credentials: LeaseDecision, rollouts: Decision) -> LeaseDecision:
-    """Return the lease decision without retiring any credential that a service gets in this cycle.
+    """Cancel the planned retirement of each credential that a service gets in this cycle.
 
-    Say that one service has failed on a credential and was rolled back, and the next service is
-    about to get that credential. For that moment, the credential looks unused.
+    The result is ``credentials`` without those actions. Say that one service has failed on a
+    credential and was rolled back, and the next service is about to get that credential. For that
+    moment, the credential looks unused.
     """
     target_ids: set[str] = set()
     for chain in rollouts.chains:
@@ -224,7 +229,7 @@ def _retires_any(chain: Chain, version_ids: set[str]) -> bool:
 
 
 def _one_ended_mark_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
-    """Return the decision with at most one ``ended`` mark for each credential.
+    """Drop actions so that only one version of each credential is labelled ``ended`` per cycle.
 
     Several versions may share a credential, and only the last one to be retired revokes it. If the
     last two were marked in one cycle, neither would revoke the credential.
@@ -257,9 +262,10 @@ def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> b
 
 
 def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict[str, str]:
-    """Return a message for each retiring, invalid or soon expiring generation, by version id.
+    """Return why services must leave a generation urgently, by version id.
 
-    Services must leave these generations despite windows and limits.
+    The reason is that it is being revoked, is invalid, or expires soon. Services must leave these
+    generations despite rollout windows and limits.
     """
     urgent: dict[str, str] = {}
     for generation in generations:
@@ -282,7 +288,10 @@ def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict
 def _forced_rotation_times(
     generations: Iterable[Generation], context: Context
 ) -> tuple[float, ...]:
-    """Return the future ``forced_rotation_time`` of each generation that is not retired or lost."""
+    """Return the future times at which services must leave a credential because it expires soon.
+
+    Generations that are already retired or lost are left out.
+    """
     times = (
         forced_rotation_time(g, context.rollout.timeout)
         for g in generations
@@ -303,7 +312,10 @@ _REVOCATION_STEPS = frozenset(
 
 
 def _refused_revocation_holds(decision: Decision, context: Context) -> list[Hold]:
-    """Return a hold for each revocation that Vault refuses; ``renew`` reports renewals."""
+    """Return a hold for each planned revocation that Vault refuses.
+
+    Refused renewals are reported in ``renew.py`` instead.
+    """
     holds: list[Hold] = []
     for chain in decision.chains:
         action = chain[-1]

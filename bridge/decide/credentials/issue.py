@@ -65,9 +65,10 @@ def recent_loss_times(version: SecretVersion, context: Context) -> list[str]:
 
 
 def is_uncounted_loss(generation: Generation, newest: SecretVersion, context: Context) -> bool:
-    """Return whether a generation was lost early, and the newest version's label lacks that loss.
+    """Return whether a credential was lost before its expiry, and that loss is not yet recorded.
 
-    A credential that merely reached its expiry does not count as a loss.
+    Losses are recorded in a label on the newest version. A credential that merely reached its
+    expiry does not count as a loss.
     """
     if generation.stage != GenerationStage.VANISHED:
         return False
@@ -127,13 +128,18 @@ def issue_action(
 def _answered_request_labels(
     target: SecretTarget, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the labels that record which rotation requests the next generation answers.
+    """Return the labels that record which rotation requests the next generation fulfils.
 
-    The first dict names the requests. The second has ``REQUESTS_AFTER``, which only a static
-    password gets.
+    A static role's password from before a request may be the one that has leaked. It does not
+    fulfil that request, which stays pending for a later generation.
 
-    A static password from before a request may be the one that has leaked, so that request stays
-    open for a later generation.
+    Args:
+        role: The static role that the next generation comes from.
+        rotate: Whether the bridge rotates that role first, so that the password is new.
+
+    Returns:
+        The labels that name the requests, and a second dict that only a static password gets. Its
+        label ``REQUESTS_AFTER`` is the time after which a write to ``rotate_on`` is a new request.
     """
     vault_request = pending_rotate_on_request(target, newest, context.vault) if newest else None
     in_vault = vault_request.label if vault_request else {}
@@ -170,10 +176,10 @@ def _issuer_fingerprint(document: Document | Unreadable | None) -> str:
 
 
 def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
-    """Return the static role of the first generation, and whether to rotate it first.
+    """Return which of two static roles a secret starts with, and whether to rotate it before use.
 
-    Vault may not know the password of a role that it never rotated, and services may be using it.
-    The pair then begins with its second role.
+    That is normally ``first``. But if Vault has never rotated that role, Vault may not know its
+    password, and services may be using it. The secret then starts with the other role.
     """
     never_rotated = {name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED}
     second = next((name for name in document.roles if name != first), None)
@@ -183,11 +189,15 @@ def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
 
 
 def _credential_in_use(generations: Sequence[Generation], context: Context) -> Leased | None:
-    """Return the credential that services rely on, so that a static pair rotates its other role.
+    """Return the credential that services rely on, whose static role must not be rotated next.
 
-    That is the newest valid generation that has not failed and is not both quarantined and unused.
-    Without one, it is a failed or retiring generation that a service's spec still has, or None.
-    While a service is locked out, a generation in a spec is preferred to one that no service has.
+    1. It is normally the newest valid generation. One that has failed is skipped, and so is one
+       that is quarantined and that no service has.
+    2. If that leaves none, it is a failed or retiring generation that a service's spec still has.
+       Without such a generation, the result is None.
+
+    While some service has a retired or lost credential, a generation that is in a service's spec is
+    preferred to one that is in none.
     """
     live = [g.mirror for g in generations if g.live]
     kept = [version for version in live if not _is_abandoned(version, context)]
@@ -242,10 +252,10 @@ def _is_password_older_than_request(
 
 
 def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, str]:
-    """Return the label that marks the next generation as the answer to a pending ``rotate``.
+    """Return the label that says that the next generation fulfils an operator's ``rotate``.
 
-    The label is set even if the generation is issued for another reason. The result is empty if
-    there is no unanswered request.
+    The label is set even if the generation is issued for another reason. The result is empty if no
+    such request is waiting to be fulfilled.
     """
     request = context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name)
     if request is None or any(version.was_issued_after(request) for version in target.mirrors):

@@ -134,8 +134,9 @@ def _lifetime_without_renewal(
 def _maximum_expiry(generation: Generation, context: Context) -> float | None:
     """Return the maximum expiry of a lease that is being renewed; None if it is unknown.
 
-    If the role shows no ``max_ttl``, a limit more than one renewal away is only the custody
-    token's, and the lease may expire much earlier.
+    If the role shows no ``max_ttl``, the generation's known limit may be only that of its custody
+    token, and the lease may expire much earlier. The limit is then trusted only if one more renewal
+    would reach it.
     """
     lease, max_expiry, source = generation.lease, generation.hard_end, generation.mirror.lease_role
     role = context.vault.role(source) if source else None

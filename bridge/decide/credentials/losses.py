@@ -42,7 +42,7 @@ MAX_REPLACEMENT_PAUSE = 180.0
 def hold_after_repeated_loss(
     lost: Generation, newest: SecretVersion, context: Context
 ) -> Hold | None:
-    """Return the hold that delays a replacement after repeated losses; None if none is needed."""
+    """Return a hold that delays the next credential if several were lost recently; else None."""
     earlier = recent_loss_times(newest, context)
     if len(earlier) < MAX_LOSSES_WITHOUT_PAUSE or not is_uncounted_loss(lost, newest, context):
         return None
@@ -77,9 +77,10 @@ def repeated_losses_notice(generations: Sequence[Generation], context: Context) 
 
 
 def losses_forgotten_at(generations: Sequence[Generation], context: Context) -> tuple[float, ...]:
-    """Return when each recent loss of a credential leaves ``LOSS_COUNT_WINDOW``.
+    """Return the times at which a secret's recently lost credentials stop counting as recent.
 
-    The result is empty if there are too few losses to delay the next replacement.
+    Each counts for ``LOSS_COUNT_WINDOW`` seconds. The result is empty if too few were lost to delay
+    the next replacement.
     """
     newest = generations[0].mirror
     losses = recent_loss_times(newest, context)

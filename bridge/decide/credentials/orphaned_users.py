@@ -42,7 +42,7 @@ class RevocationMiss:
 
 
 def revocation_miss_of(version: SecretVersion, vault: VaultView) -> RevocationMiss | None:
-    """Return why revoking a generation's lease now would leave its user; None if it would not."""
+    """Return why revoking a lease now would fail to drop its database user; else None."""
     if version.leased is None or vault.inferred:
         return None
     role = _role_of(version, vault)
@@ -79,8 +79,8 @@ def awaits_role_correction(version: SecretVersion, context: Context) -> bool:
 def plan_user_location_label(generation: Generation, context: Context) -> Decision:
     """Return the action that records where a generation's database user was created.
 
-    The decision is empty unless that label is missing, as after an upgrade, and the role names the
-    place.
+    The decision is empty if the label exists already, or if the Vault role does not say where it
+    creates users. The label may be missing after an upgrade of the bridge.
     """
     version = generation.mirror
     if version.leased is None or version.leased.user_place or version.is_gone:
@@ -129,7 +129,7 @@ _DROP_USER_BY_HAND = "somebody must drop its user"
 
 
 def orphaned_user_hold(version: SecretVersion, miss: RevocationMiss) -> Hold:
-    """Return the hold of a user that is due for revocation, and that Vault does not drop."""
+    """Return the hold that reports a database user whom revoking the lease does not drop."""
     user = f"the user {version.leased.user}" if version.leased else "the user"
     message = f"{user} of {version.docker_name} may still log in: {miss.why}"
     if miss.correction:

@@ -98,7 +98,10 @@ def _may_still_be_rolled_out(version: SecretVersion, swarm: SwarmView) -> bool:
 
 
 def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
-    """Return a generation's renewals that are due, and the times of its later ones."""
+    """Plan a generation's renewals while the swarm cannot be read.
+
+    The result has the renewals that are due, and the times of the later ones.
+    """
     generation = generation_of(version, context)
     decision, _ = plan_renewals_and_revocations(None, [generation], None, context, frozen=True)
     chains = [chain for chain in decision.chains if only_keeps_credentials_valid(chain)]
@@ -110,7 +113,10 @@ def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
 
 
 def _is_shortened(generation: Generation, context: Context) -> bool:
-    """Return whether a lease was shortened to its grace, as if another leader had retired it."""
+    """Return whether a lease's TTL was cut to the grace period, which suggests it was retired.
+
+    Another bridge may have become the leader and done that.
+    """
     version, lease = generation.mirror, generation.lease
     if lease is None or generation.hard_end is None or generation.hard_end > lease.ends:
         return False  # its last renewal granted the usual TTL

@@ -155,7 +155,14 @@ def _step_by_stage(
     may_retire: bool,
     frozen: bool,
 ) -> NextStep:
-    """Return the next step of a generation that needs more than a renewal."""
+    """Return what happens next to a generation that is new, retiring, lost or otherwise in doubt.
+
+    A valid generation that only needs renewing does not come here; one that is due to retire does.
+
+    Args:
+        may_retire: Whether nothing needs the credential any more, so it may be retired now.
+        frozen: Whether its revocation is suspended.
+    """
     version, rules = generation.mirror, lease_rules_of(target)
     match generation.stage:
         case GenerationStage.PROVISIONAL:
@@ -191,8 +198,8 @@ def _step_for_dead_credential(
 ) -> NextStep:
     """Return the next step for a credential that no longer works, although Vault may still have it.
 
-    The generation is first labelled as dead. Its lease is then renewed while services use it, and
-    retired afterwards.
+    The bridge first records in the label ``dead`` that it does not work. Its lease is then renewed
+    while services use it, and retired afterwards.
     """
     version, now = generation.mirror, context.now
     if version.leased and not version.leased.dead:
@@ -252,9 +259,11 @@ def _renewals_and_next_step(
     newest: bool,
     issue_reason: str,
 ) -> NextStep:
-    """Return the renewals of a valid generation that may be in use, and its next step.
+    """Plan the renewals of a valid generation, and say what will happen to it next.
 
     Args:
+        due: When the secret's next generation is due; None if the bridge issues none.
+        newest: Whether this is the secret's newest generation.
         issue_reason: Why another generation is issued in this cycle; empty if none is.
     """
     now = context.now
@@ -360,16 +369,19 @@ def _longest_retry_pause(life: Life, now: float) -> float:
 
 
 def _is_at_max_ttl(lease: Life, longest: float | None) -> bool:
-    """Return whether a lease already lasts until ``longest``, the end of its role's ``max_ttl``.
+    """Return whether a lease already lasts until its role's ``max_ttl`` runs out, at ``longest``.
 
-    A renewal could not extend that lease, and might shorten it. A renewal that granted little is
-    not taken as evidence, since the role's limit may have been raised since.
+    A renewal could not extend that lease, and might shorten it. It is not enough that the last
+    renewal granted a short TTL, because the role's limit may have been raised since.
     """
     return longest is not None and lease.ends >= longest - MIN_RENEWAL_INTERVAL
 
 
 def _renew_at(version: SecretVersion, life: Life) -> float:
-    """Return the time of the next renewal, jittered by id so that renewals spread out."""
+    """Return when to next renew a lease or token.
+
+    The time varies a little with the version's id, so that renewals do not all come at once.
+    """
     digest = hashlib.sha256(version.id.encode()).digest()
     share = RENEW_AT_TTL_SHARE + JITTER * digest[0] / 255
     granted_at = life.ends - life.granted

@@ -96,7 +96,10 @@ def with_issue_or_hold(
     *,
     in_turn: bool = False,
 ) -> SecretTarget:
-    """Return the target with the generation to issue now, or with the hold that delays it.
+    """Decide whether a secret gets a new credential now.
+
+    The result is ``target``, with the action that issues the credential, or with the hold that
+    delays it. It has neither if no credential is due.
 
     Args:
         generations: Newest first; the first one is of the secret's configured source.
@@ -120,10 +123,10 @@ def with_issue_or_hold(
 
 
 def _with_sealed_vault_note(hold: Hold, target: SecretTarget, swarm: SwarmView) -> Hold:
-    """Return the hold, with a note if a version of this secret has sealed Vault.
+    """Add a note to a hold's message if rolling out this secret left Vault sealed or unreachable.
 
-    Vault's own service then gets no new generation. The secret's hold would hide the service's
-    hold, which says so.
+    Vault then runs as a service of this swarm, and that service gets no new generation. Its own
+    hold says so, but the secret's hold would hide that one in the status.
     """
     if not any(versions_that_sealed_vault(target.mirrors, swarm)):
         return hold
@@ -209,9 +212,11 @@ def _decide_successor(
 def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
     """Return whether the newest generation may have leaked, and its proof is taking too long.
 
-    A pending ``rotate`` that revokes at once suggests a leak. The proof takes too long if the
-    generation is not yet good at the age of ``rollout.timeout``, and the bake and proof of one of
-    its services need longer than that timeout.
+    A leak is assumed if an operator's pending ``rotate`` asks to revoke at once. The proof takes
+    too long if both of these hold:
+
+    - The generation is older than ``rollout.timeout``, and is not yet good.
+    - One of its services needs longer than that timeout for its bake and proof.
     """
     request, settings = (
         context.swarm.pending_request(RequestCommand.ROTATE, newest.secret),
@@ -324,9 +329,10 @@ def with_rotations_batched(
     generations: Mapping[str, Sequence[Generation]],
     context: Context,
 ) -> list[SecretTarget]:
-    """Return the targets, with a rotation issued early if one of its services is updated anyway.
+    """Bring a secret's rotation forward if one of its services gets another credential now anyway.
 
-    A service whose two credentials are due within one ``rollout.timeout`` is then updated once.
+    A service whose two credentials are due within one ``rollout.timeout`` is then updated only
+    once. The result is ``targets``, with the added actions.
     """
     targets = list(targets)
     if next_window_opening(context.rollout.windows, context.now) is not None:
@@ -349,10 +355,11 @@ def with_shared_retries(
     generations: Mapping[str, Sequence[Generation]],
     context: Context,
 ) -> list[SecretTarget]:
-    """Return the targets, with delayed credentials issued now if their service gets another one.
+    """Issue a delayed credential at once if its service gets another lost credential replaced now.
 
-    This applies to a service that has lost two credentials. It may start only once one update has
-    replaced both (I17).
+    Say that `api` has lost two credentials. One is replaced now, while the other would wait after a
+    failure or after repeated losses. But `api` may be unable to start until one update brings both
+    (I17). The result is ``targets``, with the added actions.
     """
     targets = list(targets)
     locked_out = {
@@ -403,7 +410,8 @@ def _with_early_rotation(
 def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generation]) -> bool:
     """Return whether the newest generation is a suspect without a rollback target.
 
-    A suspect is tried alone only after its service was rolled back, so this suspect never will be.
+    A suspect normally gets one try alone, after its service was rolled back. With nothing to roll
+    back to, that try never comes.
     """
     return is_suspect(newest) and all(generation.mirror.quarantined for generation in live)
 
@@ -438,9 +446,9 @@ def _decide_retry(
 ) -> IssueDecision:
     """Decide when to issue the next credential after a failed one.
 
-    The result is None if somebody has requested a rotation and no service is locked out. The rules
-    for ordinary rotations then apply. Without a lockout, a write to ``rotate_on`` counts as a
-    request only once the previous rotation has finished.
+    The result is None if the rules for ordinary rotations apply instead. They do if somebody has
+    requested a rotation, and no service is locked out by a retired or lost credential. While none
+    is, a write to ``rotate_on`` counts as a request only after the previous rotation has finished.
     """
     newest = generations[0].mirror
     request_reason = _request_reason(newest, context.swarm)
@@ -512,6 +520,12 @@ def _next_try_at(
 
     Each try restarts healthy services too, so the number of tries is limited (I11). If several
     rules give a time, the earliest counts.
+
+    Args:
+        tries: How many generations have failed in a row.
+        in_use: The generations that services have.
+        timeout: ``rollout.timeout``, in seconds.
+        has_fallback: Whether services have another valid generation to roll back to.
     """
     times: list[float] = []
     last_tries = _retry_times_before_expiry(in_use, timeout)
@@ -569,9 +583,9 @@ def _is_locked_out(in_use: Iterable[Generation]) -> bool:
 def _lost_generation(
     generations: Sequence[Generation], live: Sequence[Generation]
 ) -> Generation | None:
-    """Return the retired or lost generation that services cannot leave without a new one.
+    """Return a retired or lost generation that only a newly issued one can replace; else None.
 
-    The result is None if there is no such generation.
+    Services that have it cannot move to any of the existing generations.
     """
     newest = generations[0]
     services_have_left = has_generation_failed(newest.mirror) or is_rolled_back_by_operator(
@@ -588,10 +602,11 @@ def _lost_generation(
 def _replace_unusable_credential(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Return the reason for replacing a generation that services cannot use any more.
+    """Return the reason and message for issuing a credential because the newest one is unusable.
 
-    If the generation's labels name a service that this read of the swarm lacks, the result is a
-    hold until another read confirms the removal. An operator's request does not wait.
+    The result is a hold instead if a service that had the credential seems to have been removed. A
+    manager that lags can omit a service, so a second read of the swarm must confirm the removal. An
+    operator's request does not wait for that.
     """
     why = "services cannot use the former credential"
     if request_reason:
@@ -629,9 +644,9 @@ def _with_new_generation(
     why: str,
     context: Context,
 ) -> SecretTarget:
-    """Return the target with the action that issues a new generation.
+    """Add the action that issues a new credential to a secret's ``SecretTarget``, and return that.
 
-    If a static role cannot be rotated now, the target gets a hold instead.
+    If the credential needs a static role that cannot be rotated now, a hold is added instead.
     """
     create = issue_action(target, generations, reason, why, context)
     if not create.rotate:
@@ -662,11 +677,16 @@ def _with_new_generation(
 
 
 def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> bool:
-    """Return whether services must return to a static pair's former password before a rotation.
+    """Return whether services must be rolled back before the next static role is rotated.
 
-    That is so if they crash on the newest password before it is good, no held job has it, and the
-    former password is good and not about to expire. The good password then stays valid (I4), and
-    the failing role becomes free for the rotation.
+    Services alternate between two static roles, so the next rotation would invalidate the former
+    password. They are rolled back to that password first if all of these hold:
+
+    - They crash on the newest password, which is not yet good.
+    - No job that the bridge never updates has the newest password.
+    - The former password is good, and not about to expire.
+
+    The good password then stays valid (I4), and the failing role can be rotated instead.
     """
     newest, former = usable[0].mirror, usable[1:]
     if newest.is_rollout_complete:
@@ -684,7 +704,7 @@ def _role_in_use_hold(
 ) -> Hold | None:
     """Return a hold if the static role to rotate next has a password that is still needed.
 
-    A pair has no third role, so the rotation must wait.
+    Services alternate between only two roles, so the rotation must wait.
     """
     if create.source.is_renewed_by_vault:
         return None  # a single role can only be rotated while it is in use
@@ -709,7 +729,10 @@ def _role_in_use_hold(
 
 
 def _are_services_split_by_role(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
-    """Return whether both roles of a pair are in use, and a quarantine keeps services apart."""
+    """Return whether services are stuck on different static roles, because of a quarantine.
+
+    That is so if every valid password is in use, and one is quarantined for particular services.
+    """
     all_in_use = all(version.id in swarm.services_by_secret for version in live)
     quarantined_for_some = any(version.quarantined_for - {""} for version in live)
     return all_in_use and quarantined_for_some

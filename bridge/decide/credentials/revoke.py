@@ -79,8 +79,8 @@ def ids_safe_to_retire(
 ) -> frozenset[str]:
     """Return the ids of the generations that nothing uses and nothing can need again (I4).
 
-    A generation that Vault does not answer for is included. It is not revoked, but ``unrevoked``
-    reports it.
+    A generation that cannot be looked up in Vault is included. The bridge does not revoke it, but
+    reports that the revocation is due (see ``unrevoked.py``).
     """
     swarm = context.swarm
     alive: list[SecretVersion] = []
@@ -102,7 +102,10 @@ def ids_safe_to_retire(
 
 
 def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether `forget`, `rotate --now` or `--revoke-first` covers a credential."""
+    """Return whether an operator has asked for a credential to be revoked.
+
+    The commands that do so are `forget`, `rotate --now` and `rotate --revoke-first`.
+    """
     if version.leased and version.leased.at_once:
         return True
     return swarm.pending_request(RequestCommand.FORGET, version.secret) is not None
@@ -202,9 +205,11 @@ def _is_obsolete_of_former_source(
 def _may_become_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
     """Return whether services may be rolled back to a generation if a newer one fails.
 
-    A good generation always qualifies. Of the others, one that was never used does not. Nor does a
-    suspect, since only the newest generation gets a second try. If an operator has rolled back
-    several of them, only the newest qualifies, since ``resume`` leads there.
+    A good generation always qualifies. Any other qualifies too, with three exceptions:
+
+    - It was never used.
+    - It is a suspect, since only the newest generation gets a second try.
+    - An operator has rolled back both it and a newer one, since ``resume`` returns to the newest.
     """
     if version.is_rollout_complete:
         return True
@@ -252,8 +257,9 @@ def ignorable_lost_task_ids(
 ) -> frozenset[str]:
     """Return the ids of the tasks on down nodes that no longer delay a generation's revocation.
 
-    ``overlap_max`` must have passed since a newer generation became good, and since the task's node
-    was first seen to be lost: a node that is cut off briefly still runs its tasks.
+    A node that is cut off briefly still runs its tasks. So a task is ignored only once the setting
+    ``overlap_max`` has passed both since a newer generation became good, and since the task's node
+    was first seen to be down.
     """
     newer = [
         v
@@ -293,11 +299,14 @@ def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) ->
 def plan_retirement(
     generation: Generation, absent: frozenset[str], rules: LeaseRules, context: Context
 ) -> NextStep:
-    """Return the step that marks a generation as retiring, and shortens or revokes its lease.
+    """Plan the first step in revoking an unused credential: label its version as ``retiring``.
 
-    A retiring generation is never renewed again. A credential without a renewable lease only gets
-    the mark here. If another version shares the credential, the generation is only marked as ended.
-    ``absent`` has the ids of the tasks on down nodes that no longer count as users.
+    A retiring generation is never renewed again. If it has a renewable lease, that lease is also
+    shortened to the grace period, or revoked if there is no grace. If another version has the same
+    credential, this version is only labelled as ``ended``, and the credential stays valid.
+
+    Args:
+        absent: Ids of the tasks on down nodes that no longer count as using the credential.
     """
     version = generation.mirror
     if context.swarm.is_credential_shared(version.id):
@@ -320,7 +329,7 @@ _UNUSED_MESSAGE = "nothing uses it any more"
 
 
 def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
-    """Return the step that marks a generation as ended, but leaves its shared credential valid."""
+    """Plan to label a version as ``ended``, but keep its credential valid for another version."""
     chain: Chain = (mark_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
     return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), ending=True))
 
@@ -336,7 +345,7 @@ def _grace_seconds(version: SecretVersion, rules: LeaseRules) -> float:
 
 
 def _grace_deadline(version: SecretVersion, rules: LeaseRules, context: Context) -> float:
-    """Return when a generation's grace runs out, counted from its ``retiring`` mark."""
+    """Return when a generation's grace runs out, counted from when it was labelled ``retiring``."""
     marked = parse_seconds(version.leased.retiring if version.leased else "", float("inf"))
     return context.memory.event_time(version.id, marked, context.now) + _grace_seconds(
         version, rules
@@ -363,10 +372,10 @@ def step_for_retiring(
     frozen: bool,
     revoke: bool = True,
 ) -> NextStep:
-    """Return the next step of a generation that is marked ``retiring``.
+    """Return what happens next to a generation that is already labelled ``retiring``.
 
     Args:
-        absent: Ids of the tasks on down nodes that no longer count as users.
+        absent: Ids of the tasks on down nodes that no longer count as using the credential.
         frozen: Whether revocations are suspended.
         revoke: Whether the bridge revokes the credential, instead of waiting for its expiry.
     """
@@ -486,7 +495,7 @@ def _revoke_or_rotate_after_grace(
 
 
 def _why_revoked_first(version: SecretVersion, swarm: SwarmView) -> str:
-    """Return the message for a credential that `--revoke-first` covers; empty for any other."""
+    """Return the message for a credential that `rotate --revoke-first` revokes; else empty."""
     if version.leased is None or version.leased.at_once != REVOKE_BEFORE_ROLLOUT:
         return ""
     used = version.id in swarm.used_ids and not swarm.has_unparsed_objects
@@ -499,6 +508,8 @@ def _is_revocation_stuck(lease: Life, now: float) -> bool:
 
 def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
     """Report a lease that Vault fails to revoke; retrying is left to Vault.
+
+    The failure goes through three stages:
 
     1. One try has failed, for example because the database timed out. Vault waits 14 to 30 s before
        the second, 50 s before the third, and ever longer. One of these usually succeeds, so the
@@ -528,8 +539,12 @@ def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) ->
 def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> NextStep:
     """Return the next step for a generation whose credential is gone in Vault.
 
-    The bridge revokes the custody token, and then marks the generation as ended. With ``ends``
-    false, neither is done yet. An expired lease that Vault fails to revoke is reported instead.
+    The bridge revokes the custody token, and then labels the version as ``ended``. If the lease has
+    expired but Vault fails to revoke it, that is reported instead.
+
+    Args:
+        ends: Whether the clean-up may happen now; false while the version is still needed, or while
+            revocations are suspended.
     """
     version = generation.mirror
     if generation.lease and _is_revocation_stuck(generation.lease, now):
@@ -548,7 +563,7 @@ def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> N
 
 
 def mark_ended(version: SecretVersion, now: float, why: str) -> Annotate:
-    """Return the action that marks a generation as ended, so that it can be pruned."""
+    """Return the action that labels a version as ``ended``, so its Docker secret can be removed."""
     return Annotate.for_version(
         version,
         reason=Reason.CREDENTIAL_ENDED,

@@ -17,9 +17,11 @@ from bridge.model.swarm.view import grouped
 
 
 def split_credential_holds(desired: Desired) -> Iterator[Hold]:
-    """Yield a hold for each secret that leaves a part of its credential to another secret.
+    """Yield a hold for each secret that seems to hold only half of a credential.
 
-    The hold is only reported: a wrong guess must stop no renewal.
+    Say that one secret takes `username` from a role, and another takes `password`. Each gets its
+    own credential from Vault, so the two do not match. The hold is only reported: the guess may be
+    wrong, and must stop no renewal.
     """
     leased = (secret for secret in desired.secrets if secret.leased)
     for secrets in grouped((str(secret.source), secret) for secret in leased).values():

@@ -56,18 +56,24 @@ class GenerationStage(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Generation:
-    """One issued credential, with its state in Vault.
+    """One credential that Vault has issued, with its present state in Vault.
+
+    Times are seconds since the epoch.
 
     Attributes:
         mirror: The version whose Docker secret holds the credential.
-        lease, custody: The lease and the custody token, if Vault found them.
-        lease_gone, custody_gone: Whether Vault answered that they do not exist.
-        hard_end: Its maximum expiry, seconds since the epoch; None if unknown.
-        longest: The time at which the lease reaches its role's ``max_ttl``; None if unknown.
+        lease, custody: The lifetimes of its lease and of its custody token, if Vault found them.
+        lease_gone, custody_gone: Whether Vault answered that the lease or the token does not exist.
+        hard_end: Its maximum expiry, which is the earliest of all its limits; None if unknown.
+        longest: One of those limits: when the lease reaches its role's ``max_ttl``; None if
+            unknown.
         unknown: Why the credential could not be looked up; None if it could.
         trouble: The error with which Vault refuses to renew its lease; empty if there is none.
         ready_at: The time from which its credential works; None once that has passed.
-        outdated, final, rejected, revoked_issuer: As in ``CredentialState``.
+        outdated: Why it must be replaced now although it is valid; else empty.
+        final: Why no new credential would last longer than this one; else empty.
+        rejected: Why clients reject it although it is neither expired nor revoked; else empty.
+        revoked_issuer: The subject of a revoked issuer in a certificate's chain; else empty.
         dead: The evidence that its credential no longer works, although Vault may still have it.
         renewals_in_doubt_since: Since when Vault fails to issue credentials of this secret, so that
             renewals may fail too; None if it does not, or if a renewal has succeeded since.
@@ -156,7 +162,7 @@ def why_vanished(generation: Generation) -> str:
 
 
 def _generation_by_lookups(version: SecretVersion, context: Context) -> Generation:
-    """Return a generation with the stage that its labels and Vault's lookups give."""
+    """Build a version's ``Generation``, judging its stage by its labels and by Vault's answers."""
     leased, view = version.leased, context.vault.generations.get(version.id)
     if leased is None or leased.ended:
         return Generation(mirror=version, stage=GenerationStage.ENDED)
@@ -201,9 +207,10 @@ def _observed_generation(version: SecretVersion, view: GenerationView | None) ->
 
 
 def _is_foreign(generation: Generation) -> bool:
-    """Return whether the labels name a lease or token that is not this bridge's.
+    """Return whether a version's labels name a lease or token that is not this bridge's.
 
-    A pipeline's custody token can be recognised only by the current configuration.
+    If a pipeline wrote the lease into KV, a token that does not fit the present configuration is
+    enough to decide so: nothing else identifies that custody token.
     """
     custody, unknown = generation.custody, generation.unknown
     foreign_custody = (
@@ -288,10 +295,10 @@ def _generation_without_lease(
 
 
 def _password_or_certificate_state(version: SecretVersion, context: Context) -> CredentialState:
-    """Return the state of a static password or a certificate, as its source judges it.
+    """Return whether a static role's password or a certificate is still valid, and until when.
 
-    A certificate is also judged by its lookup and by the clock, so its expiry is known even while
-    Vault is down.
+    The secret's source decides that from what was read in Vault. A certificate is also looked up by
+    itself, and its expiry is compared with the clock, which works even while Vault is down.
     """
     source, memory, now = version.identity.source, context.memory, context.now
     document, queried_at = context.vault.paths.get(source), context.vault.queried_at(source)
@@ -328,9 +335,10 @@ def _has_later_password(version: SecretVersion, context: Context) -> bool:
 
 
 def has_expired(version: SecretVersion, context: Context) -> bool:
-    """Return whether a credential had reached its expiry when a lookup first missed it.
+    """Return whether a credential that is gone from Vault expired, rather than being revoked.
 
-    The credential then expired, as in an outage of Vault, and nobody revoked it.
+    It expired if its expiry had passed when a lookup first failed to find it, as after an outage of
+    Vault.
     """
     view = context.vault.generations.get(version.id)
     expiry: float | None
@@ -346,7 +354,7 @@ def has_expired(version: SecretVersion, context: Context) -> bool:
 
 
 def first_missed_times(context: Context) -> dict[str, float]:
-    """Return when a lookup first missed each missing lease or custody token, by version id."""
+    """Return when each missing lease or custody token was first found missing, by version id."""
     return {
         secret_id: context.memory.vanished.get(secret_id, view.as_of)
         for secret_id, view in context.vault.generations.items()
@@ -376,9 +384,11 @@ def _max_expiry(generation: Generation, role: Document | Unreadable | None) -> f
 def _is_renewal_capped(
     version: SecretVersion, lease: Life, role: Document | Unreadable | None
 ) -> bool:
-    """Return whether the last renewal granted less than usual; some engines give no other sign.
+    """Return whether a lease's last renewal granted a shorter TTL than usual.
 
-    The usual TTL is the lesser of the lease's first and the role's, which may have changed since.
+    With some secrets engines, that is the only sign that the lease has reached its maximum TTL. The
+    usual TTL is the one that the lease was issued with, or the role's present ``default_ttl`` if
+    that is shorter.
     """
     first_ttl = version.leased.ttl if version.leased else 0
     role_ttl = role.default_ttl if isinstance(role, RoleDocument) else 0.0
@@ -389,9 +399,9 @@ def _is_renewal_capped(
 def forced_rotation_time(generation: Generation, timeout: float) -> float | None:
     """Return the time from which services must leave a generation, despite windows and limits.
 
-    That is two rollout timeouts before the maximum expiry; None if the expiry is unknown. It is
-    never before half the credential's lifetime, or short-lived credentials would be rotated without
-    end.
+    That is twice ``rollout.timeout`` before its maximum expiry; None if the expiry is unknown. The
+    time is never in the first half of the credential's lifetime. Otherwise a short-lived credential
+    would be replaced as soon as it was issued, again and again.
     """
     if generation.hard_end is None or generation.lease is None:
         return None
@@ -400,7 +410,10 @@ def forced_rotation_time(generation: Generation, timeout: float) -> float | None
 
 
 def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
-    """Return the action that renews a generation's lease."""
+    """Return the action that renews a generation's lease.
+
+    ``patience`` is the longest delay before a failed renewal is retried, in seconds.
+    """
     why = "the lease is due for renewal"
     return lease_action(
         version, CredentialStep.RENEW_LEASE, Reason.LEASE_KEPT, why, patience=patience
@@ -438,7 +451,15 @@ def lease_action(
     even_used: bool = False,
     at: float = 0.0,
 ) -> TendGeneration:
-    """Return the action for one step in renewing or revoking a generation."""
+    """Return the action for one step in renewing or revoking a generation.
+
+    Args:
+        grace: When shortening a lease: the seconds that it has left afterwards.
+        patience: When renewing: the longest delay before a retry, in seconds.
+        absent: Ids of the tasks on down nodes that no longer count as using the credential.
+        even_used: When revoking: whether to do so even while the credential is in use.
+        at: When retiring: the time to write into the label, in seconds since the epoch.
+    """
     return TendGeneration(
         secret=version.secret,
         secret_id=version.id,

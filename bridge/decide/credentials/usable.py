@@ -18,7 +18,10 @@ from bridge.model.text.times import timestamp
 
 
 def with_usable_generation(target: SecretTarget, generations: Sequence[Generation]) -> SecretTarget:
-    """Return the target of a leased secret, with its newest usable generation as current."""
+    """Return a leased secret's ``SecretTarget``, with its current version filled in.
+
+    The current version is the newest generation that is neither retired nor lost.
+    """
     usable = [g for g in generations if not g.is_retired_or_lost]
     former = {v.id for v in target.others if v.leased and v.leased.ended}
     target = _with_generation_stages(target, generations)
@@ -33,10 +36,10 @@ def with_usable_generation(target: SecretTarget, generations: Sequence[Generatio
 def with_former_role_generations(
     target: SecretTarget, former: Sequence[Generation]
 ) -> SecretTarget:
-    """Return the target with the unusable generations of its former roles marked.
+    """Record in ``target`` which credentials of the secret's former roles are unusable.
 
-    No service is then rolled back to a credential that is retired or lost, or that one lookup has
-    missed.
+    The result is a changed copy. No service is then rolled back to a credential that is retired or
+    lost, or that the latest lookup did not find.
     """
     withheld_ids = {g.mirror.id for g in former if g.is_withheld}
     doubtful = {
@@ -50,10 +53,10 @@ def with_former_role_generations(
 def _with_generation_stages(
     target: SecretTarget, generations: Sequence[Generation]
 ) -> SecretTarget:
-    """Return the target with the ids of the generations that services must not get.
+    """Return a copy of ``target`` that records which generations services must not get.
 
-    ``ended`` lists those that no service may get again, ``unproven`` those that none may get yet,
-    and ``destroyed`` those whose Docker secret may be removed.
+    Its field ``ended`` lists those that no service may get again, ``unproven`` those that none may
+    get yet, and ``destroyed`` those whose Docker secret may be removed.
     """
     removable_ids = {g.mirror.id for g in generations[1:] if g.stage == GenerationStage.ENDED}
     return replace(
@@ -72,9 +75,10 @@ def _with_generation_stages(
 def with_kv_leases(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> SecretTarget:
-    """Return the target of a KV secret with leases, held if its newest lease is unusable or ending.
+    """Check the leases of a secret whose credentials a pipeline issues and writes to KV.
 
-    A pipeline issues these credentials, so the bridge can report an invalid one but not replace it.
+    The result is ``target``, with a hold if the newest lease is unusable or expires soon. The
+    bridge can report such a credential, but cannot replace it.
     """
     target = _with_generation_stages(target, generations)
     newest = generations[0] if generations else None
@@ -149,10 +153,14 @@ def has_generation_failed(version: SecretVersion) -> bool:
 def may_update_explain_failure(service: Service, context: Context) -> bool:
     """Return whether a service's failing tasks may be due to an update of the service.
 
-    That is so while Swarm runs an update, after somebody's deploy was paused, and while the rollout
-    of an unproven version is open. Once Swarm has finished or paused a rollback to a proven
-    version, that rollback explains nothing. If its tasks fail too, it stays open for ever, and
-    shows that the undone update was not the cause.
+    An update may be the cause in three cases:
+
+    - Swarm is running an update.
+    - Swarm has paused somebody's deploy.
+    - The rollout of a version that the service has not yet proved is open.
+
+    A rollback to a proven version does not count once Swarm has finished or paused it. If its tasks
+    fail too, that rollback stays open for ever, and shows that the undone update was not the cause.
     """
     if service.update in UPDATE_IN_PROGRESS:
         return True

@@ -43,8 +43,8 @@ def bake_ends_at(
 ) -> float:
     """Return when a service's bake ends.
 
-    Time that its tasks ran on the candidates in earlier rollouts counts too, if a deploy
-    interrupted those rollouts.
+    ``candidates`` has the ids of the versions that are being baked. If a deploy interrupted earlier
+    rollouts of them, the time that tasks ran on them then counts towards the bake.
     """
     earlier = 0.0
     if context.memory.trials:
@@ -62,7 +62,8 @@ def proof_deadline_of(
 ) -> ProofDeadline:
     """Return when a service will have proved its candidates, if its tasks stay up.
 
-    The health check and a worker's runs each set a deadline, and the latest counts.
+    A task must live until its health check could have failed, and a worker must get through a run.
+    The later of those times counts.
     """
     versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
     unproven = frozenset(

@@ -71,7 +71,7 @@ class ServiceFiles:
         hold: The reason why the service cannot have the files as configured.
         shared: A notice that the engine will give files of one secret the same owner and mode,
             although they differ; else empty.
-        becomes: The secret's file that the configuration wants at each reference's target.
+        becomes: For each existing target, which of the secret's ``files`` belongs there.
         drops: The targets to remove.
     """
 
@@ -86,9 +86,9 @@ class ServiceFiles:
 
     @property
     def needed_files(self) -> dict[str, str]:
-        """The name of the secret's file that each target needs, by target.
+        """Which of the secret's ``files`` belongs at each target in the container, by target.
 
-        The name is empty for a secret without ``files``.
+        The file's name is empty for a secret without ``files``.
         """
         kept = (ref for ref in self.references if ref.target not in self.drops)
         needed = {ref.target: self.becomes.get(ref.target, ref.file) for ref in kept}
@@ -101,7 +101,8 @@ class ServiceFiles:
     ) -> Swap:
         """Return the change of the spec that moves these references to another version.
 
-        ``files`` has that version's Docker secrets by file, and must include all ``needed_files``.
+        ``name`` is the secret's name; ``to_id`` and ``to_name`` identify the version. ``files`` has
+        its Docker secrets by file name, and must include every file that the service needs.
         """
         ids = (secret_id for ref in self.references for secret_id in (ref.secret_id, ref.docker_id))
         needed = (
@@ -128,9 +129,10 @@ class ServiceFiles:
 
 
 class _EntryMatch(NamedTuple):
-    """The edits of references, and the new references, that a file's configured entries ask for.
+    """The changes to a service's secret references that the configuration of one file asks for.
 
-    ``is_ambiguous`` is set if an entry could mean any of several references.
+    ``edits`` change existing references, and ``adds`` are new ones. ``is_ambiguous`` is set if the
+    configured file fields could apply to any of several references.
     """
 
     edits: tuple[FileEdit, ...] = ()
@@ -153,11 +155,14 @@ def service_files_of(
 
     Args:
         name: The secret's name.
-        files: The configured entries; empty if the configuration does not list the service.
-        own: Ids of the secret's versions.
-        unmapped: Ids of the versions of secrets that have left the configuration.
-        named: The names of the secret's files, as in ``Content.by_file``.
-        former_names: As in ``DesiredSecret``.
+        files: The target, uid, gid and mode of each file that is configured for this service; empty
+            if the configuration does not list the service.
+        own: Ids of this secret's versions.
+        unmapped: Ids of the versions of other secrets, which have left the configuration. This
+            secret may take over their targets.
+        named: The keys of the secret's ``files``; a secret without ``files`` has one empty name.
+        former_names: Other names of hand-made Docker secrets that this secret replaces, each mapped
+            to the file that replaces it.
     """
     references = service.references_to(own)
     if hold := _unknown_file_hold(service, name, files, named):
@@ -220,7 +225,10 @@ def _unknown_file_hold(
 def _entries_by_file(
     name: str, files: Iterable[FileFields], named: Collection[str]
 ) -> dict[str, tuple[FileFields, ...]]:
-    """Group the entries by file; an entry without ``file`` stands for every file."""
+    """Group a service's configured file fields by the secret's file that they apply to.
+
+    Fields without a ``file`` apply to every file in ``named``.
+    """
     expanded = []
     for entry in files:
         meant_files = [entry.file] if entry.file else named
@@ -244,7 +252,10 @@ def _with_target(file: FileFields, name: str) -> FileFields:
 def _with_edits(
     service: Service, name: str, by_file: Mapping[str, tuple[FileFields, ...]], files: ServiceFiles
 ) -> ServiceFiles:
-    """Return ``files`` with the edits and new references that the configured entries ask for."""
+    """Return ``files`` with the edited and added references that the configuration asks for.
+
+    ``by_file`` has the configured file fields for each of the secret's files.
+    """
     edits, adds, hold = files.edits, files.adds, None
     for file, entries in by_file.items():
         stem = name_of_file(name, file)
@@ -283,9 +294,11 @@ def _with_conflict_checks(
 def _match_entries(
     references: tuple[Reference, ...], files: tuple[FileFields, ...], name: str
 ) -> _EntryMatch:
-    """Return which reference each configured entry edits, and which entries add a reference.
+    """Match the configured file fields to a service's references, to edit those or add new ones.
 
-    The module's docstring lists the cases.
+    Fields apply to the reference with the same target. If there is only one set of fields and one
+    reference, they apply to it whatever its target. ``name`` is the default target. The module's
+    docstring lists all cases.
     """
     targets = {ref.target for ref in references}
     if len(files) == 1 and files[0].target is None and references:
@@ -393,11 +406,14 @@ def _hand_made_ids(
     """Return the ids of a service's hand-made Docker secrets that the bridge's file replaces.
 
     A Docker secret with a bridge's labels is left alone whatever its name, unless its secret has
-    left this bridge's configuration. If no entry has a target, the result may be a hold: several
-    Docker secrets could be meant, or all with a fitting name belong to a bridge.
+    left this bridge's configuration. If the configuration gives no target, the result may be a
+    hold: several Docker secrets could be meant, or all with a fitting name belong to a bridge.
 
     Args:
         names: The file's own name, then its former ones.
+        files: The file fields that are configured for this file in the service.
+        own: Ids of this secret's versions.
+        unmapped: Ids of the versions of secrets that have left the configuration.
         has_file: Whether the service already has this file from one of the bridge's versions.
     """
     name = names[0]
@@ -426,10 +442,11 @@ def _references_named(service: Service, names: Iterable[str]) -> Iterable[Refere
 def _renamed_ids(
     service: Service, files: tuple[FileFields, ...], unmapped: AbstractSet[str]
 ) -> frozenset[str]:
-    """Return the ids of the versions of an unconfigured secret that these entries take over.
+    """Return the ids of the versions that a service still has from before a secret was renamed.
 
-    A version is taken over if the entries name all its targets in the service, as after a secret
-    was renamed in the configuration. Nothing would rotate that version otherwise.
+    ``unmapped`` has the versions of all secrets that have left the configuration. Such a version
+    counts if ``files`` names every target under which the service has it. This secret then replaces
+    it, since nothing else would rotate it.
     """
     if not unmapped:
         return frozenset()
@@ -442,7 +459,7 @@ def _renamed_ids(
 def _choose_hand_made(
     service: Service, name: str, candidates: list[Reference]
 ) -> frozenset[str] | Hold:
-    """Return the id of the hand-made secret that an entry without a target replaces.
+    """Return the id of the hand-made secret to replace if the configuration gives no target.
 
     The result is a hold if several hand-made secrets could be meant.
     """
@@ -475,10 +492,14 @@ def _not_owned_hold(service: Service, name: str, ref: Reference, swarm: SwarmVie
 def file_conflict_hold(
     service: Service, swap: Swap, after: tuple[Reference, ...], swarm: SwarmView
 ) -> Hold | None:
-    """Return a hold if a swap would create a new conflict between two files of a service.
+    """Return a hold if changing a service's references would make two of its files conflict.
+
+    Two files conflict if they have the same path, or if one lies inside the other. A conflict that
+    exists already does not count.
 
     Args:
-        after: The service's references after the swap.
+        swap: The planned change of the references.
+        after: The service's references after that change.
     """
     before = service.references
     existing = {frozenset({a.file_name, b.file_name}) for a, b in _conflicting_pairs(before)}

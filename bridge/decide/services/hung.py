@@ -30,10 +30,10 @@ _STATES_THAT_MAY_HANG = frozenset((None, UpdateState.UPDATING))
 def wake_updater_action(
     service: Service, observed: ServiceObservation, started_at: str
 ) -> WakeUpdater | None:
-    """Return the service write that restarts a hung or wrongly paused update; else None.
+    """Return the action that gets a hung or wrongly paused Swarm update going again; else None.
 
-    The write is sent only once for each rollout and cause: a set of dead nodes, or the task for
-    which Swarm paused.
+    The action changes a label of the service. It is sent only once for each rollout and cause. A
+    cause is a set of dead nodes, or the task for which Swarm paused.
 
     Args:
         started_at: The time in the rollout's record, which identifies the rollout.
@@ -93,7 +93,7 @@ def _blamed_task_is_worker_exit(service: Service, observed: ServiceObservation) 
 
 
 def blamed_task_exited_regularly(service: Service, observed: ServiceObservation) -> bool:
-    """Return whether the engine paused or rolled back for the regular exit of a worker."""
+    """Return whether Swarm paused or rolled back because a worker finished a normal run."""
     return _blamed_task_id(service) in observed.progress.runs.regular
 
 

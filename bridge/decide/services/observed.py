@@ -35,7 +35,7 @@ class ServiceObservation:
     Attributes:
         settled_at: The time from which the service does not count towards ``max_in_flight``.
         baked_at: The end of both the bake and the proof. None before convergence, and after a
-            failed verification; infinite while an answer is awaited.
+            failed verification; infinite while the bridge waits for the probe's or Vault's answer.
         lacks_only_proof: Whether the bake is over, and the proof is not.
         awaits: The reason and message for waiting longer than ``rollout.bake``; else None.
         refuted: The message of a failed verification; empty without one.
@@ -215,9 +215,10 @@ def _bridge_runs_on(service: Service, versions: Collection[str], context: Contex
 
 
 def _awaits_vault(service: Service, versions: Collection[str], context: Context) -> bool:
-    """Return whether the bridge runs on these versions, and has had no answer from Vault.
+    """Return whether the bridge's own task has one of these versions, and Vault has not answered.
 
-    Only Vault's answer proves the bridge's own credential; a healthy container does not.
+    A version may hold the bridge's own Vault login. Only an answer from Vault proves that it works;
+    a healthy container does not.
     """
     unreachable = (
         isinstance(document, Unreadable) and document.is_vault_unavailable
@@ -227,7 +228,10 @@ def _awaits_vault(service: Service, versions: Collection[str], context: Context)
 
 
 def own_login_refusal(service: Service, versions: Collection[str], context: Context) -> str:
-    """Return a message if the bridge runs on these versions and cannot log in; else empty."""
+    """Return a message if the bridge's own task has one of these versions and cannot log in.
+
+    The result is empty unless ``service`` runs this bridge, and Vault refuses its login.
+    """
     if not _bridge_runs_on(service, versions, context):
         return ""
     for document in context.vault.paths.values():

@@ -77,7 +77,7 @@ class TaskStarts:
 
     @property
     def starting(self) -> list[Task]:
-        """The tasks that are being started or are not yet healthy: both are ``starting``."""
+        """The tasks in Swarm's state ``starting``, which lasts until a task is healthy."""
         return [task for task in self.tasks if task.state == "starting" and not task.should_stop]
 
     @property
@@ -258,9 +258,10 @@ def clean_exit_message(service: Service | None) -> str:
 
 
 def is_missing_task_starting(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return whether Swarm is starting a task that the service lacks, as after a rollback.
+    """Return whether a service is short of a task, and Swarm is starting one, as after a rollback.
 
-    The task does not count if its predecessor exited by itself, because it may do so too.
+    A starting task does not count if the task before it exited by itself, since the new one may
+    exit in the same way.
     """
     return TaskHistory.of(service, tasks).is_missing_task_starting()
 
@@ -292,9 +293,9 @@ def advance_task_observations(
     *,
     settings: Rollout | None = None,
 ) -> TaskWatch:
-    """Return a service's ``TaskWatch``, updated with this cycle's observation of its tasks.
+    """Add this cycle's observation of a service's tasks to the earlier ones, in ``before``.
 
-    The ``TaskWatch`` starts afresh when the secrets or the task template change. Say that
+    The earlier observations are discarded when the secrets or the task template change. Say that
     somebody's faulty update is rolled back: its failed tasks are no evidence about the secrets.
     """
     lost = progress.lost | (before.lost if before else frozenset())
@@ -355,8 +356,8 @@ def _up_since_by_task(
 ) -> dict[str, float]:
     """Return since when each running task counts as up, by task id.
 
-    A failure of any task restarts the count. Only the first observation has to trust the swarm's
-    clocks.
+    When any task fails, the uptime of all tasks starts again from 0. Only the first observation has
+    to trust the swarm's timestamps; later ones limit them by the bridge's own clock.
     """
     tasks = progress.starts.tasks
     if before is None:
@@ -383,7 +384,11 @@ def _with_failures(
     progress: RolloutProgress,
     settings: Rollout,
 ) -> TaskWatch:
-    """Return the ``TaskWatch`` with ``died`` and ``crashed_at`` set for newly failed tasks."""
+    """Return ``watch``, with the task failures since the previous observation recorded in it.
+
+    A failure normally sets ``died``. A first crash after the bake, while the proof is still
+    running, only sets ``crashed_at``: the cause may be a restart of the service's database.
+    """
     now = watch.looked
     has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)
     # A machine that dies takes its tasks with it, which is no evidence against the version.
@@ -420,10 +425,11 @@ def _is_all_up(service: Service, progress: RolloutProgress) -> bool:
 def _vanished_tasks_by_slot(
     progress: RolloutProgress, before: TaskWatch
 ) -> dict[tuple[int, str], int]:
-    """Return for each slot how many started tasks Swarm has replaced without listing their end.
+    """Count for each slot the started tasks that Swarm replaced and forgot between two reads.
 
-    A task that vanishes without a successor was scaled away, and is not counted. A task that the
-    orchestrator stops is normally seen stopping first, unless it stops between two reads.
+    That happens if Swarm keeps no task history. A task that vanishes without a successor was scaled
+    away, and is not counted. A task that Swarm stops on purpose is normally seen stopping first,
+    unless it stops between two reads.
     """
     listed = {task.id for task in progress.starts.tasks} | progress.lost
     filled = {task.slot_key for task in progress.starts.tasks if not task.should_stop}
@@ -437,10 +443,10 @@ def _vanished_tasks_by_slot(
 def _stuck_and_idle_seconds(
     progress: RolloutProgress, before: TaskWatch, gap: float
 ) -> tuple[float, float]:
-    """Return the new totals of ``TaskWatch.stuck`` and ``idle``, after ``gap`` more seconds.
+    """Return a rollout's two totals of waiting time, after ``gap`` more seconds have passed.
 
-    ``stuck`` is the time in which no task could start, and ``idle`` the time in which no further
-    task came up.
+    The first, ``stuck``, counts the seconds in which no task could start. The second, ``idle``,
+    counts the other seconds in which no further task came up.
     """
     starts = progress.starts
     if starts.with_start_error and starts.starting:
@@ -474,10 +480,13 @@ def leaves_in_flight_at(
 ) -> float:
     """Return when a converged service stops counting towards ``max_in_flight``.
 
-    The service's present tasks must have run for as long as ``Monitor``. The engine waits that long
-    before it reports ``completed``, but with ``continue`` tasks may be younger, and a new swarm
-    leader reports ``completed`` at once. So that state counts only if the engine has watched the
-    youngest task for all that time, and if the update has lasted as long on the bridge's own clock.
+    That is once its present tasks have been up for the service's ``update_config.monitor``.
+
+    Swarm also waits that long before it reports the update as ``completed``, but that report can
+    come too early. With ``failure_action: continue`` a task may be younger, and a newly elected
+    swarm leader reports it at once. So the report shortens the wait only if it came a whole
+    ``monitor`` after the youngest task. Even then, ``monitor`` must have passed since the bridge
+    first saw the update.
     """
     written = [task.written for task in tasks if task.id in watch.good]
     watched_by_engine = 0.0

@@ -27,11 +27,12 @@ _LABEL_PRECISION = 1.0
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RetiredVersionUse:
-    """A use of a retired version, begun by somebody else's update.
+    """A service's use of a version whose value may be revoked, caused by somebody else's update.
 
     Attributes:
         name: Name of the Docker secret.
-        started: The start of that update, or else of its latest task, by the engine's clock.
+        started: The start of that update, or else the creation of the latest task with the version,
+            by the engine's clock.
         in_spec: Whether the spec still has the version.
         rolled_back: Whether Swarm rolled that update back, and no other has followed.
     """
@@ -45,7 +46,7 @@ class RetiredVersionUse:
 def is_rolled_back_by_swarm(service: Service) -> bool:
     """Return whether Swarm itself rolled the latest update back.
 
-    Only an operator's rollback leaves a previous spec.
+    After Swarm's own rollback the service has no ``PreviousSpec``; after an operator's it has one.
     """
     return service.update in ROLLED_BACK and service.previous is None
 
@@ -61,9 +62,10 @@ def last_rollout(service: Service, target: SecretTarget) -> tuple[SecretVersion 
 
 
 def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
-    """Return the ids of the hand-made Docker secrets, by each secret name that they may stand for.
+    """Return the ids of the hand-made Docker secrets, by the secret name that their name suggests.
 
-    Docker secrets that a bridge manages, or that serve as an alias, are left out.
+    A Docker secret may be listed under several names. Those that a bridge manages, or that serve as
+    an alias, are left out.
     """
     return grouped(
         (name, secret.id)
@@ -76,7 +78,10 @@ def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
 def latest_retired_use(
     service: Service, target: SecretTarget, swarm: SwarmView, hand_made: HandMadeIdsByName
 ) -> RetiredVersionUse | None:
-    """Return the latest use of a retired version since the bridge last updated a service."""
+    """Return the latest case in which somebody gave a service a version that may be revoked.
+
+    Only cases since the bridge last updated the service count. The result is None without one.
+    """
     uses = []
     for secret_id, since in _retirement_times(service, target, hand_made).items():
         if use := _find_use(secret_id, since, service, target, swarm):

@@ -53,10 +53,11 @@ def _has_lost_one_of_several(
 
 
 def seems_redeployed_with_same_files(service: Service) -> bool:
-    """Return whether a service's latest write may be a deploy that kept all its Docker secrets.
+    """Return whether a service's latest update may be a deploy that kept all its Docker secrets.
 
-    The bridge's own writes do not count: they change a reference or set ``woken`` (I3). The answer
-    is a guess, since a deploy looks the same as ``docker service update --image``.
+    The bridge's own updates do not count. Each of them changes a secret reference, or the label
+    that restarts a hung update (I3). The answer is a guess, since a deploy looks the same as
+    ``docker service update --image``.
     """
     if service.torn or service.update in ROLLED_BACK:
         return False

@@ -31,7 +31,8 @@ _SLOW_START_SECONDS = 90.0
 def alias_trials_of(context: Context) -> dict[tuple[str, str], AliasTrial]:
     """Return how long each service has run on each new version of a secret with an alias.
 
-    The keys are pairs of service id and version id. The result is the next ``Memory.trials``.
+    The keys are pairs of service id and version id. The result is kept in memory, so that the next
+    cycle can add to these times.
     """
     swarm, before = context.swarm, context.memory.trials
     keys = dict.fromkeys(before)
@@ -82,7 +83,8 @@ def _advance_trial(
 def alias_trial_of(service: Service, version: SecretVersion, context: Context) -> AliasTrial:
     """Return how long a service has run on a version, across rollouts that deploys interrupted.
 
-    The times are 0 if a task has exited on the version, other than by a worker's regular exit.
+    The times are 0 if a task has exited by itself on the version, unless that was a worker
+    finishing a run of normal length.
     """
     trial = context.memory.trials.get((service.id, version.id))
     if trial is None or irregular_exits(service, version, context):
@@ -91,9 +93,10 @@ def alias_trial_of(service: Service, version: SecretVersion, context: Context) -
 
 
 def has_baked_between_deploys(service: Service, version: SecretVersion, context: Context) -> bool:
-    """Return whether a service's time on a version, summed over its rollouts, makes a bake.
+    """Return whether a service has run on a version long enough in total to count as baked.
 
-    The sum must reach both ``rollout.bake`` and the service's ``monitor``.
+    Deploys may have interrupted its rollouts, so their times are added up. The sum must reach both
+    ``rollout.bake`` and the service's ``monitor``.
     """
     trial = alias_trial_of(service, version, context)
     return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
@@ -142,7 +145,7 @@ def _is_interrupted_repeatedly(service: Service, version: SecretVersion, context
 
 
 def irregular_exits(service: Service, version: SecretVersion, context: Context) -> list[Task]:
-    """Return the tasks that exited by themselves on a version, except a worker's regular exits."""
+    """Return the tasks that exited by themselves on a version, except a worker's normal runs."""
     exited = tasks_exited_on(service, version, context.swarm)
     return worker_exits_of(service, context).without_regular(exited)
 

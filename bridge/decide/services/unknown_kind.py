@@ -17,10 +17,12 @@ from bridge.model.swarm.view import SwarmView
 def exits_excused_by_guess(
     service: Service, swarm: SwarmView, having: Collection[str] = ()
 ) -> list[CleanRun]:
-    """Return the exits with 0 that are excused only by the guess that the service is a worker.
+    """Return the exits with 0 that would be failures if the service turned out to be a server.
+
+    The service has no ``kind``, and the bridge only guesses that it is a worker.
 
     Args:
-        having: Ids of the versions that a task must have had.
+        having: Only tasks that had all of these version ids count.
     """
     history = swarm.history_of(service)
     if (
@@ -54,10 +56,11 @@ def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
 
 
 def unconfirmed_blocks_wait(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a version's label ``unconfirmed`` must keep `wait` from succeeding.
+    """Return whether `vault-bridge wait` must keep waiting because a version is not confirmed.
 
-    The label is ignored only if the version is proved, there is no older version, and none of the
-    services in the label still uses the version.
+    The version's label ``unconfirmed`` names the services of unknown kind that have yet to show
+    that they work on it. That label is ignored only if the version is proved, there is no older
+    version, and none of those services still uses the version.
     """
     if version.unconfirmed is None:
         return False

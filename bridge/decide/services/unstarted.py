@@ -93,7 +93,7 @@ class StartObstacle:
 
     @property
     def no_node_fits(self) -> bool:
-        """Whether no node takes any task of the service, so that no other version helps."""
+        """Whether no task runs and no node accepts one, so that another version would not help."""
         return self.reason == Reason.CANNOT_BE_SCHEDULED and not self.up
 
     no_room = no_node_fits  # released name
@@ -183,7 +183,7 @@ def steps_for_error(service: Service, error: str) -> Steps:
 def _steps_for_abandoned_task(service: Service) -> Steps:
     """Return the advice to force an update if Swarm no longer tries to place a task; else empty.
 
-    Swarm stops trying after a write that starts no task, such as an unchanged deploy.
+    Swarm stops trying after a service update that starts no task, such as an unchanged deploy.
     """
     was_rewritten = service.update is None and service.previous == service.secret_ids
     if not was_rewritten or service.last_write_scaled or service.kind != ServiceMode.REPLICATED:

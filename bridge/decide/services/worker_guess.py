@@ -46,12 +46,14 @@ def guess_usual_run_seconds(
     runs: Sequence[CleanRun] | None,
     up_for: float,
 ) -> float:
-    """Return the seconds of a service's usual run if it seems to be a worker; 0 for a server.
+    """Guess whether a service is a worker: return its normal run length if so, and otherwise 0.
 
     Args:
-        usual: The usual run that the service would have as a worker; 0 if no task has exited.
-        runs: The runs that ``usual`` was measured from; None if it comes from a rollout record.
-        up_for: The seconds for which its oldest task has been up.
+        usual: The measured seconds from a task's start to its exit with 0, which is the result if
+            the service seems to be a worker; 0 if no task has exited.
+        runs: The runs that this was measured from. None if it was stored at an earlier rollout, in
+            which case it is returned unchanged.
+        up_for: The seconds for which the service's oldest running task has been up.
     """
     service = history.service
     record = context.swarm.latest_record(service)
@@ -75,9 +77,10 @@ def guess_usual_run_seconds(
 
 
 def _may_be_a_stopped_server(history: TaskHistory) -> bool:
-    """Return whether a service with a timer's spec may be a server that somebody stopped.
+    """Return whether a service that looks like a timer may be a server that somebody stopped.
 
-    That is so if tasks have exited with 0, but in each slot only once and after a long run.
+    It looks like a timer if it has a long restart delay, and no health check or port. It may be a
+    server if tasks have exited with 0, but in each slot only once and after a long run.
     """
     service, runs_by_slot = history.service, history.runs_by_slot()
     has_exited = any(runs_by_slot)
@@ -87,10 +90,11 @@ def _may_be_a_stopped_server(history: TaskHistory) -> bool:
 
 
 def without_single_long_run(service: Service, runs: Sequence[CleanRun]) -> Sequence[CleanRun]:
-    """Return a slot's runs, without its long run if it has exactly one.
+    """Return one replica's runs, leaving out a long run if it is the only long one.
 
-    That run may be the uptime of a server that somebody stopped. A service with a ``kind`` keeps
-    all its runs.
+    That run may be the uptime of a server that somebody stopped. A run is long if it lasted at
+    least ``RECENT_FAILURE_SECONDS``, and at least the restart delay. Nothing is left out if the
+    configuration gives the service's ``kind``.
     """
     if service.configured_kind is not None:
         return runs
@@ -137,7 +141,7 @@ def _has_outlasted_earlier_runs(
 def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) -> bool:
     """Return whether a service seems to be a server whose exits with 0 are failures.
 
-    The evidence is a task that stayed up clearly longer than the runs that repeat.
+    The evidence is a task that stayed up clearly longer than those that keep exiting.
     """
     service = history.service
     longest, repeated = _longest_and_repeated_run(history)
@@ -157,10 +161,10 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
 
 
 def _longest_and_repeated_run(history: TaskHistory) -> tuple[float, float]:
-    """Return the seconds of the longest run, and of the longest second-longest run of a slot.
+    """Return the seconds of the longest run, and the greatest length that a slot reached twice.
 
-    The longest run may be a server's uptime until its first failure. The second value is a length
-    that two runs of one slot have reached.
+    If a slot's runs took 900, 20 and 15 s, the result is ``(900, 20)``. The longest run alone says
+    little, since it may be a server's uptime until its first failure.
     """
     longest = repeated = 0.0
     for runs in filter(None, history.runs_by_slot()):
@@ -183,7 +187,7 @@ def longest_known_uptime(service: Service, context: Context) -> int:
 
 
 def stored_uptime(service: Service, swarm: SwarmView) -> int:
-    """Return the most seconds that a task has stayed up according to the labels."""
+    """Return the longest uptime of a service's tasks that is stored in labels, in seconds."""
     record = swarm.latest_record(service)
     uptime = record.uptime if record else 0
     for secret in filter(None, map(swarm.secret_by_id.get, service.secret_ids)):

@@ -64,10 +64,12 @@ _RUNS_TO_OVERRIDE_RECORD = 3
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class WorkerExits:
-    """The exits of a service's tasks, compared with its usual run.
+    """The exits with 0 of a worker's tasks, and which of them ended a run of normal length.
+
+    Such an exit is called *regular*. An exit that comes much sooner may be a failure.
 
     Attributes:
-        usual: The usual run in seconds; 0 if none was seen, or the service is no worker.
+        usual: The normal length of a run, in seconds; 0 if unknown, or the service is no worker.
         regular: Ids of the tasks that exited regularly, with no other kind of exit in their slot
             since.
         resting: Ids of the tasks that count as up while their slot waits for its next run. That is
@@ -85,7 +87,7 @@ class WorkerExits:
     exited: frozenset[str] = frozenset()
 
     def without_regular(self, tasks: Iterable[Task]) -> list[Task]:
-        """Return the tasks apart from those that exited regularly."""
+        """Return the tasks, except those that exited with 0 after a run of normal length."""
         return [task for task in tasks if task.id not in self.regular]
 
 
@@ -93,7 +95,7 @@ NO_WORKER_EXITS = WorkerExits()
 
 
 def worker_exits_of(service: Service, context: Context) -> WorkerExits:
-    """Return which exits of a service's tasks are regular."""
+    """Return which tasks of a worker exited after a run of normal length; none for a server."""
     history = context.swarm.history_of(service)
     runs_by_slot = history.runs_by_slot()
     if not any(runs_by_slot):
@@ -170,10 +172,15 @@ def run_seconds_needed_for_proof(
 ) -> float:
     """Return the seconds that a worker's present run must last to prove some versions.
 
-    A run may fail at its very end, as an upload does. So a run proves the versions by a regular
-    exit, or by lasting far longer than any run before. The result is 0 for a server and after a
-    regular exit, and infinite while no task runs on the versions. It is also 0 at 0 replicas, and
-    for a running worker that is no timer and has had a run longer than ``rollout.timeout``.
+    A run may fail at its very end, as an upload does. So a run proves the versions only by exiting
+    with 0 after a normal length, or by lasting far longer than any run before.
+
+    The result is infinite while no task runs on the versions. It is 0, for no wait, in these cases:
+
+    - The service is no worker, or has 0 replicas.
+    - A run on the versions has already ended normally.
+    - The worker is running, has a short restart delay, and has had a run longer than
+      ``rollout.timeout``. It is nearly always up, and is treated like a server.
     """
     swarm, timeout = context.swarm, context.rollout.timeout
     history = swarm.history_of(service)
@@ -213,9 +220,10 @@ def _run_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmVie
 
 
 def shortest_regular_run(usual: float) -> float:
-    """Return the fewest seconds that a run must last for its exit to count as regular.
+    """Return the fewest seconds that a worker must run for its exit with 0 to count as normal.
 
-    The result is 0 if the usual run is itself too short to tell from an immediate exit.
+    ``usual`` is the normal length of its runs. The result is 0 if that is itself too short to tell
+    from an immediate exit.
     """
     if usual <= IMMEDIATE_EXIT_SECONDS:
         return 0.0
@@ -230,7 +238,11 @@ def _is_long_enough(run: CleanRun, usual: float) -> bool:
 
 
 def _regular_exits(slot: Slot, runs: Iterable[CleanRun], usual: float) -> list[str]:
-    """Return the ids of a slot's regularly exited tasks since its last failure or short run."""
+    """Return the ids of a slot's tasks that finished a run of normal length, newest first.
+
+    Only those since the slot's last failure or too short run count. ``usual`` is the normal length
+    in seconds.
+    """
     long_enough = {run.task.id for run in runs if _is_long_enough(run, usual)}
     regular = []
     for task, outcome in zip(reversed(slot.tasks), reversed(slot.outcomes), strict=True):
@@ -258,10 +270,11 @@ def _runs_on_current_spec(service: Service, runs: Iterable[CleanRun]) -> list[Cl
 
 
 def _must_be_seen_running(service: Service, record: RollRecord | None, swarm: SwarmView) -> bool:
-    """Return whether an exited task counts as up only if the bridge had seen it running.
+    """Return whether a worker counts as up between runs only if the bridge saw its last task run.
 
-    A task that the engine stops for never becoming healthy exits with 0 too. Timers and very short
-    runs are exempt, since the bridge easily misses their runs.
+    Exit code 0 is not enough, since a task that the engine stops for never becoming healthy has it
+    too. Timers and workers with very short runs are exempt, since the bridge easily misses their
+    runs.
     """
     if is_timer_like(service) or (record and 0 < record.run <= IMMEDIATE_EXIT_SECONDS):
         return False
@@ -312,11 +325,13 @@ def _task_counted_as_up(exited: Task, latest: Task, regular: Collection[str]) ->
 
 
 def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> float:
-    """Return the usual run for a new rollout record, in seconds; 0 if the service is no worker.
+    """Return how many seconds a worker's run normally takes; 0 if the service is no worker.
+
+    The result is stored when a rollout begins, to compare the runs on the new version with it.
 
     Args:
-        measure: Whether to measure the present tasks, because they show normal behaviour. If not,
-            or if none of them has exited yet, the usual run in the latest record still applies.
+        measure: Whether the present tasks behave normally, so that their runs can be measured. If
+            not, or if none has exited yet, the length stored at the previous rollout is kept.
     """
     swarm = context.swarm
     if service.runs_to_completion or service.configured_kind == ServiceKind.SERVER:
@@ -346,9 +361,9 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
 def uptime_to_store(service: Service, context: Context) -> int | None:
     """Return the uptime to store in a label when a server's tasks begin to exit with 0.
 
-    During an outage, Swarm's history soon has only tasks that were stopped as unhealthy, which look
-    like a worker's runs. The label shows that the service is a server. The result is None unless
-    the uptime is long, and more than twice the stored one.
+    The label shows later that the service is a server. That evidence is needed in an outage:
+    Swarm's history soon has only tasks that were stopped as unhealthy, which look like a worker's
+    runs. The result is None unless the uptime is long, and more than twice the stored one.
     """
     if (
         service.configured_kind is not None
@@ -367,9 +382,10 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
 
 
 def _measured_run_seconds(service: Service, runs: Sequence[CleanRun], recorded: float) -> float:
-    """Return the seconds of the shortest run, or the recorded usual run if there are no runs.
+    """Return the normal length of a worker's run, in seconds: that of the shortest of ``runs``.
 
-    A shorter recorded run also wins for a timer, and while there are few runs.
+    ``recorded`` is the length that was stored at the previous rollout, and is used if there are no
+    runs. For a timer, and while there are few runs, the shorter of the two lengths is used.
     """
     usual = _shortest_run_seconds(runs) if runs else recorded
     if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or is_timer_like(service)):
