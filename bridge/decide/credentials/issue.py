@@ -176,10 +176,10 @@ def _issuer_fingerprint(document: Document | Unreadable | None) -> str:
 
 
 def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
-    """Return which of two static roles a secret starts with, and whether to rotate it before use.
+    """Return the static role that a secret starts with, and whether to rotate it before use.
 
     That is normally ``first``. But if Vault has never rotated that role, Vault may not know its
-    password, and services may be using it. The secret then starts with the other role.
+    password, and services may be using it. The secret then starts with its second role, if any.
     """
     never_rotated = {name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED}
     second = next((name for name in document.roles if name != first), None)

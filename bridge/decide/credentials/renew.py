@@ -160,7 +160,7 @@ def _step_by_stage(
     A valid generation that only needs renewing does not come here; one that is due to retire does.
 
     Args:
-        may_retire: Whether nothing needs the credential any more, so it may be retired now.
+        may_retire: Whether nothing needs the credential any more, and it is not ``frozen``.
         frozen: Whether its revocation is suspended.
     """
     version, rules = generation.mirror, lease_rules_of(target)
@@ -262,7 +262,7 @@ def _renewals_and_next_step(
     """Plan the renewals of a valid generation, and say what will happen to it next.
 
     Args:
-        due: When the secret's next generation is due; None if the bridge issues none.
+        due: When the secret's next generation is due; None if none is being scheduled.
         newest: Whether this is the secret's newest generation.
         issue_reason: Why another generation is issued in this cycle; empty if none is.
     """

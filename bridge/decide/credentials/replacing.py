@@ -522,7 +522,7 @@ def _next_try_at(
     rules give a time, the earliest counts.
 
     Args:
-        tries: How many generations have failed in a row.
+        tries: How many tries count as spent; normally the generations that failed in a row.
         in_use: The generations that services have.
         timeout: ``rollout.timeout``, in seconds.
         has_fallback: Whether services have another valid generation to roll back to.
@@ -602,7 +602,7 @@ def _lost_generation(
 def _replace_unusable_credential(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Return the reason and message for issuing a credential because the newest one is unusable.
+    """Return the reason and message for issuing a credential because services have no usable one.
 
     The result is a hold instead if a service that had the credential seems to have been removed. A
     manager that lags can omit a service, so a second read of the swarm must confirm the removal. An

@@ -412,7 +412,8 @@ def forced_rotation_time(generation: Generation, timeout: float) -> float | None
 def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
     """Return the action that renews a generation's lease.
 
-    ``patience`` is the longest delay before a failed renewal is retried, in seconds.
+    ``patience`` is the longest delay before a failed renewal is retried, in seconds; 0 leaves the
+    usual backoff.
     """
     why = "the lease is due for renewal"
     return lease_action(

@@ -44,7 +44,8 @@ def bake_ends_at(
     """Return when a service's bake ends.
 
     ``candidates`` has the ids of the versions that are being baked. If a deploy interrupted earlier
-    rollouts of them, the time that tasks ran on them then counts towards the bake.
+    rollouts of them, the time that tasks ran on them then counts towards the bake. That time is
+    kept only for secrets with an alias.
     """
     earlier = 0.0
     if context.memory.trials:

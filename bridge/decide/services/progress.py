@@ -258,10 +258,10 @@ def clean_exit_message(service: Service | None) -> str:
 
 
 def is_missing_task_starting(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return whether a service is short of a task, and Swarm is starting one, as after a rollback.
+    """Return whether Swarm is starting a task with the service's secrets, as after a rollback.
 
-    A starting task does not count if the task before it exited by itself, since the new one may
-    exit in the same way.
+    The result is False if the latest finished task with those secrets exited or failed by itself,
+    since the new one may do so too.
     """
     return TaskHistory.of(service, tasks).is_missing_task_starting()
 
@@ -386,8 +386,10 @@ def _with_failures(
 ) -> TaskWatch:
     """Return ``watch``, with the task failures since the previous observation recorded in it.
 
-    A failure normally sets ``died``. A first crash after the bake, while the proof is still
-    running, only sets ``crashed_at``: the cause may be a restart of the service's database.
+    A failure normally sets ``died``. If the proof takes longer than the bake, the first crash of a
+    task that has outlived the bake only sets ``crashed_at``: its database may have restarted.
+    Further crashes within ``RECOVERY_PERIOD`` are excused too, but no unhealthy task or exit with 0
+    is.
     """
     now = watch.looked
     has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)

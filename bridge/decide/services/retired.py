@@ -27,7 +27,9 @@ _LABEL_PRECISION = 1.0
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RetiredVersionUse:
-    """A service's use of a version whose value may be revoked, caused by somebody else's update.
+    """A service's use of a retired version, caused by somebody else's update.
+
+    The version's value may have been revoked already.
 
     Attributes:
         name: Name of the Docker secret.
@@ -78,7 +80,7 @@ def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
 def latest_retired_use(
     service: Service, target: SecretTarget, swarm: SwarmView, hand_made: HandMadeIdsByName
 ) -> RetiredVersionUse | None:
-    """Return the latest case in which somebody gave a service a version that may be revoked.
+    """Return the latest case in which somebody gave a service a retired version.
 
     Only cases since the bridge last updated the service count. The result is None without one.
     """
