@@ -199,11 +199,14 @@ class Applier:
     keep_copies = update_label_copies  # released name
 
     def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
-        """Carry out each chain until one of its actions fails; start nothing after a stop.
+        """Carry out a plan's actions, and return their outcomes.
 
-        No further action starts once the swarm is unreachable, or after ``MAX_APPLY_SECONDS``
-        seconds. The next cycle then follows at once. ``_priority_of`` gives the order of the
-        chains.
+        The actions come in sequences, called chains, and a failed action ends only its own chain.
+        Renewals go first, and mirroring and issuing last.
+
+        No further action starts once ``stopping`` returns True, once the swarm is unreachable, or
+        after ``MAX_APPLY_SECONDS`` seconds. If the time has run out, the next cycle follows at
+        once.
         """
         outcomes: list[Outcome] = []
         with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
@@ -251,7 +254,10 @@ class Applier:
                 return
 
     def _has_time_to_mirror(self) -> bool:
-        """Return whether time is left to mirror a version; a plan's first call starts the timer."""
+        """Return whether this cycle may still mirror a version, or has used up its time for that.
+
+        The time starts when the cycle first calls this method.
+        """
         if self._mirror_deadline is None:
             self._mirror_deadline = self._clock() + self._mirror_seconds
         return self._clock() < self._mirror_deadline
@@ -338,7 +344,9 @@ class Applier:
     ) -> Outcome:
         """Create a version's Docker secrets, with labels that compare it with earlier versions.
 
-        If ``action.former`` already holds the same bytes, only its label ``shape`` is updated.
+        Nothing is created if a Docker secret of the same Vault version, ``action.former``, already
+        holds the same bytes. Only its label ``shape``, which records how the content is rendered,
+        is updated then.
         """
         if action.former and has_content(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
@@ -403,11 +411,11 @@ class Applier:
     def _write_batch(self, action: Annotate) -> bool:
         """Write all of the plan's rollout records for one Docker secret in a single request.
 
-        Return False if ``action`` is in no batch, or if the engine refuses the batch. Each record
-        is then written separately (I8).
+        Return False if ``action`` is not one of several such records, or if the engine refuses the
+        request. The caller then writes each record separately (I8).
 
-        If a service's update is never sent after its record was written, the state equals that
-        after a crash: the next cycle sends the update or drops the record.
+        A record may thus be written for a service whose update is never sent. A crash leaves the
+        same state, and the next cycle sends the update or drops the record.
         """
         records = self._batches.pop(action.secret_id, ())
         if len(records) < _SMALLEST_BATCH or not any(record is action for record in records):
@@ -445,7 +453,12 @@ class Applier:
         action: RollService | WakeUpdater,
         change: Callable[[dict[str, Any]], dict[str, Any]],
     ) -> Outcome:
-        """Update a service by compare-and-set, tolerating changes of its labels and scale."""
+        """Apply ``change`` to a service's spec, and send the update as a compare-and-set.
+
+        Nothing is sent if the service's task template has changed since the decision. Other
+        changes, such as new labels or a new scale, are kept. The exception is a service whose tasks
+        are never restarted: there, a new scale stops the update too.
+        """
         for attempt in range(_MAX_UPDATE_ATTEMPTS):
             raw = self._swarm.service(action.service_id)
             if fingerprint(raw["Spec"]) != action.template:
@@ -470,9 +483,10 @@ class Applier:
 
 
 def _priority_of(chain: Chain) -> int:
-    """Return a chain's sort key: renewals first, then other actions, mirroring, and issuing.
+    """Return the sort key that says when a sequence of actions is carried out.
 
-    Chains with an equal key keep their order in the plan.
+    Renewals come first, then all other actions, then mirroring, and issuing comes last. Sequences
+    with an equal key keep their order in the plan.
     """
     if only_renews(chain):
         return 0  # nothing may let a lease expire

@@ -72,10 +72,10 @@ class IssuedValues:
         self._once_valid.discard(name)
 
     def forget_invalid(self, valid: Collection[str]) -> None:
-        """Drop the values of generations that were in ``valid`` earlier, but are not now.
+        """Drop the values of the credentials that were valid at an earlier call, and no longer are.
 
-        A value that was never listed stays, since the latest read of the swarm may predate its
-        generation.
+        ``valid`` has the Docker names of the generations that are valid now. A value whose name was
+        never in it is kept, since the latest read of the swarm may be older than its generation.
         """
         for name in self._once_valid.difference(valid):
             self.forget(name)
@@ -85,11 +85,12 @@ class IssuedValues:
 
 
 class AliasSwitcher:
-    """Carries out ``SwitchAlias``.
+    """Switches aliases: removes each one, and creates it with the value of another version.
 
     Args:
-        whole: Opens a block that gets a grace period to finish after a stop.
-        copies: Supplies the copies of versions' labels, and other tools' labels, for a new alias.
+        whole: Opens a block that gets a grace period to finish when the bridge is stopped.
+        copies: Supplies the labels for a new alias: backups of versions' labels, and the labels
+            that other tools had put on the former alias.
     """
 
     def __init__(
@@ -110,8 +111,8 @@ class AliasSwitcher:
     def switch(self, action: SwitchAlias) -> Outcome:
         """Switch the aliases of one secret.
 
-        Every step that may fail comes first, because deploys fail between the removal and the
-        creation.
+        Between the removal of an alias and its creation, deploys that name it fail. To keep that
+        gap short, every check that may fail is made before the removal.
         """
         spec = self._swarm.secret(action.version.id)["Spec"]
         marks = {UNUSED, RETIRING}
@@ -174,12 +175,14 @@ class AliasSwitcher:
         return has_content(self._swarm, available, {file: data[file] for file in available})
 
     def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> bool:
-        """Replace a service's previous spec, since a rollback to a removed secret fails (I1).
+        """Push a service's ``PreviousSpec`` out if it names an alias that is about to be removed.
 
-        Changing a label does that without restarting a task.
+        A rollback to a spec with a removed secret would fail (I1). Changing a service label makes
+        the current spec the previous one, without restarting a task.
 
         Returns:
-            False if a deploy has come since the decision; it would lose its rollback target.
+            False if a deploy has put the alias into the current spec since the decision. The
+            service is then left alone, because that deploy would lose its rollback target.
         """
         with suppress(NotFound):
             raw = self._swarm.service(service_id)
@@ -193,7 +196,11 @@ class AliasSwitcher:
         return True
 
     def _record_aliases(self, version_id: str, files_by_alias: Mapping[str, str]) -> None:
-        """Record aliases on their version, so that tasks with a removed one still count for it."""
+        """Record the ids of a version's aliases in a label on that version.
+
+        A task may still have an alias after it is removed. The label shows which version such a
+        task runs.
+        """
         with suppress(NotFound):
             labels = self._swarm.secret(version_id)["Spec"].get("Labels") or {}
             recorded = read_former_aliases(labels.get(ALIASED, ""))

@@ -32,11 +32,11 @@ def content_dates_of(
 ) -> ContentDates | None:
     """Return when each file of a new version first had its value.
 
-    Return None if no earlier version had any of these values, unless the version is being
-    recreated.
+    Return None if no earlier version had any of these values. A version that is being created for a
+    second time always gets dates.
 
     Args:
-        read: The reader that is shared with ``content_unchanged_since``.
+        read: Reads an earlier version from Vault. Pass one to share its cache with other callers.
     """
     read = read or version_reader(vault)
     earlier, created = action.earlier_content, action.identity.created
@@ -58,7 +58,10 @@ def content_dates_of(
 
 
 def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) -> bool:
-    """Return whether a new version is not a rotation, and every file repeats an earlier value."""
+    """Return whether a new version changes nothing: every file repeats an earlier value.
+
+    ``dates`` must also say that the version does not count as a rotation.
+    """
     if dates is None or not dates.unchanged:
         return False
     return action.identity.created not in dates.files.values()
@@ -76,7 +79,10 @@ def _is_not_a_rotation(action: CreateSecret, dates: ContentDates) -> bool:
 
 
 def _oldest_time_in_swarm(comparer: ContentComparer, action: CreateSecret, file: str) -> str | None:
-    """Return the earliest content date among the Docker secrets that hold a file's new value."""
+    """Return when a file first had its new value, as far as existing Docker secrets show that.
+
+    The result is None if none of them holds that value.
+    """
     candidates: list[tuple[str, StoredFile]] = []
     for version_id, dates in action.earlier_content.dates.items():
         files = action.files[version_id]
@@ -116,7 +122,7 @@ def _oldest_times_in_vault(
 
 
 def _times_before_resync(action: CreateSecret, data: FileContents) -> Iterator[tuple[str, str]]:
-    """Yield each file with the time that it had before ``resync``."""
+    """Yield each file with its former content date, if `resync` is creating the version again."""
     recreated = action.earlier_content.recreated
     if recreated:
         for file in data:

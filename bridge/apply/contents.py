@@ -58,13 +58,14 @@ def has_content(swarm: WritableSwarm, files: Mapping[str, StoredFile], data: Fil
 def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str, StoredFile]:
     """Return the Docker secrets of an existing version, by file name.
 
-    ``version`` is a pair of id and name: ``action.former``, or an entry of ``action.earlier``.
+    ``version`` is the id and Docker name of one of the versions with which ``action`` compares its
+    new content.
     """
     return action.files.get(version[0]) or {"": StoredFile(*version)}
 
 
 class ContentComparer:
-    """Compares a new version's files with Docker secrets, querying the engine once per pair."""
+    """Compares a new version's files with existing Docker secrets, and caches the answers."""
 
     def __init__(self, swarm: WritableSwarm, data: FileContents) -> None:
         self._swarm = swarm

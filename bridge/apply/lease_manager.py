@@ -147,9 +147,10 @@ class LeaseManager:
     def issue(self, action: MintGeneration) -> Outcome:
         """Issue a credential in Vault, and store it in a new Docker secret.
 
-        The custody token is provisional, and a later step makes it permanent once the Docker secret
-        exists. So a credential that gets lost expires by itself. It also expires if the engine's
-        answer to the creation is lost, unless the next read of the swarm finds the Docker secret.
+        The custody token starts with a short life, and a later action makes it permanent once the
+        Docker secret exists. So a credential that is never stored expires by itself. If the
+        engine's answer to the creation is lost, the next read of the swarm settles it: the
+        credential is kept only if the Docker secret is found.
         """
         view = self._read_swarm()
         generations = view.versions_of(self._instance, action.secret)
@@ -230,14 +231,14 @@ class LeaseManager:
         absent: Collection[str] = (),
         except_ids: Collection[str] = (),
     ) -> bool:
-        """Read the swarm; return whether anything uses a password of a static role.
-
-        Only passwords from the rotation at ``created`` or later count. Earlier passwords are
-        already invalid, and their services need the next password anyway.
+        """Read the swarm; return whether anything uses a recent password of a static database role.
 
         Args:
-            absent: Ids of the tasks that do not count.
-            except_ids: Ids of the Docker secrets that do not count.
+            created: The time at which Vault rotated the role. Only the password from that rotation
+                and later ones count. Earlier passwords are already invalid, and their services need
+                the next password anyway.
+            absent: Ids of the tasks to ignore.
+            except_ids: Ids of the Docker secrets to ignore.
         """
         view = self._read_swarm()
         return any(
@@ -248,7 +249,7 @@ class LeaseManager:
         )
 
     def _commit(self, action: MintGeneration, credential: NewCredential) -> Outcome:
-        """Run ``precheck`` on a new credential, and create the Docker secret that stores it.
+        """Create the Docker secret for a new credential, after a test login if ``precheck`` is set.
 
         A credential whose login is refused is stored too, but set aside.
         """
@@ -403,8 +404,9 @@ class LeaseManager:
     ) -> _Write | str:
         """Prepare the rotation of a static role, which invalidates a retired password.
 
-        The role is not rotated while that password or a later one is in use. With
-        ``action.even_used``, only a later password prevents the rotation.
+        The role is not rotated while that password or a later one is in use. If the retired
+        password must be invalidated even while in use (``action.even_used``), only a later one
+        prevents the rotation.
         """
         source, created = origin.identity.source, origin.identity.created
         if source.ending != InvalidatedBy.ROTATION or not source.holds_role(leased.role):

@@ -22,9 +22,10 @@ def new_flaws(
     read: ReadVersion,
     has_same_bytes: Callable[[StoredFile, str], bool],
 ) -> list[Flaw]:
-    """Return those of a new version's flaws that none of its ``predecessors`` had.
+    """Return the signs of damage in a new version that none of its ``predecessors`` had.
 
-    The result is empty if there is no predecessor to compare with. Raises ``VaultError``.
+    An example of such a flaw is a field that has become empty. The result is empty if there is no
+    earlier version to compare with. Raises ``VaultError``.
 
     Args:
         has_same_bytes: Returns whether a Docker secret has the bytes of a file of the new version.
@@ -58,9 +59,10 @@ def _is_new_flaw(
     former: Mapping[str, object] | None,
     predecessor: SecretVersion,
 ) -> bool:
-    """Return whether a flaw in a changed file is new, compared with one earlier version.
+    """Return whether a sign of damage in a new version was absent from the earlier ``predecessor``.
 
-    ``former`` has that version's fields, or is None if Vault cannot supply them.
+    ``fields`` has the new version's KV fields. ``former`` has those of the earlier version, or is
+    None if Vault cannot supply them.
     """
     if flaw.field is None:
         return True

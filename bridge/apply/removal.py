@@ -40,7 +40,7 @@ READ_VALID_SECONDS = 1.0
 
 @dataclass(slots=True)
 class _Batch:
-    """A view of the swarm, with the deadline and the number of removals for which it is valid."""
+    """One read of the swarm that several removals share, until a deadline or a count is reached."""
 
     view: SwarmView
     valid_until: float
@@ -70,7 +70,7 @@ class SecretRemover:
         self._batch: _Batch | None = None
 
     def end_batch(self) -> None:
-        """Force a new read before the next removal, because another action was carried out."""
+        """Make the next removal read the swarm again, since another action may have changed it."""
         self._batch = None
 
     def remove(self, action: RemoveSecret) -> Outcome:

@@ -27,14 +27,14 @@ def content_unchanged_since(
     *,
     read: ReadVersion | None = None,
 ) -> ContentOrigin | None:
-    """Return the first of the consecutive versions that have the new version's content.
+    """Return the Vault version since which a new version's content has been unchanged.
 
-    Return None if ``action`` has no preceding version: for a secret's first version, and for a copy
-    made by ``resync``.
+    If version 4 changes the password and version 5 only another field, the result for 5 is version
+    4. It is None for a secret's first version, and for a version that `resync` creates again.
 
     Args:
         identical_id: Id of the newest earlier Docker secret with identical bytes.
-        read: The reader that is shared with ``content_dates_of``.
+        read: Reads an earlier version from Vault. Pass one to share its cache with other callers.
     """
     if action.preceding is None:
         return None
@@ -52,10 +52,11 @@ def content_unchanged_since(
 
 
 def _extend_unchanged_range(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
-    """Return the content origin of a new version that has the same content as ``preceding``.
+    """Return which version introduced the content that a new version repeats from ``preceding``.
 
-    The origin stays that of ``preceding``. Its ``through`` advances to the new version only while
-    that rotation is unconfirmed.
+    The answer is the same as for ``preceding``. If the rotation to that content is still
+    unfinished, the new version becomes part of it: the result's ``through`` is then the new
+    version's number.
     """
     since = preceding.since or ContentOrigin(preceding.identity.version, preceding.identity.created)
     through = since.through or since.version

@@ -55,7 +55,7 @@ class Context:
 
     @property
     def has_lost_state(self) -> bool:
-        """Whether the state config is missing, although this is no new installation."""
+        """Whether the state config is missing, although this instance has run before."""
         return self.swarm.has_lost_state(self.instance)
 
     @cached_property
@@ -125,12 +125,12 @@ def backoff_of(action: Action, context: Context) -> Backoff | None:
 
 
 def backoffs_of(chain: Chain, context: Context) -> list[Backoff]:
-    """Return the backoffs that delay any action of a chain."""
+    """Return the backoffs that delay any of a sequence of actions after earlier failures."""
     return [backoff for action in chain if (backoff := backoff_of(action, context))]
 
 
 def backoff_hold(name: str, service: str, backoff: Backoff) -> Hold:
-    """Return the hold that reports a backoff.
+    """Return the hold that reports that a failed action waits for its next try.
 
     Args:
         name: Name of the secret.

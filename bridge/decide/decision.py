@@ -30,7 +30,10 @@ class Decision:
     wake_by_secret: tuple[tuple[str, float], ...] = field(default=(), compare=False)
 
     def for_secret(self, secret: str) -> Decision:
-        """Return the decision with all its wakeup times assigned to one secret."""
+        """Return the decision with a note that all its wakeup times belong to ``secret``.
+
+        When such a time comes, only that secret's cached result expires.
+        """
         if not self.wake:
             return self
         return replace(self, wake_by_secret=tuple((secret, at) for at in self.wake))
@@ -43,7 +46,10 @@ EMPTY_DECISION = Decision()
 
 
 def merge_decisions(decisions: Iterable[Decision]) -> Decision:
-    """Return the sum of many decisions in linear time; repeated ``+`` would be quadratic."""
+    """Concatenate the actions, holds, notices and wakeup times of many decisions.
+
+    This takes linear time, whereas repeated ``+`` would take quadratic time.
+    """
     decisions = tuple(decisions)
     return Decision(
         chains=tuple(chain for decision in decisions for chain in decision.chains),
@@ -56,7 +62,11 @@ def merge_decisions(decisions: Iterable[Decision]) -> Decision:
 
 
 def independent_chains(*actions: Action | None) -> tuple[Chain, ...]:
-    """Put each action into its own chain, so that one failure stops no other action; skip None."""
+    """Wrap each action in a sequence of its own, so that its failure stops no other action.
+
+    A failed action aborts the rest of its sequence, or *chain*. Arguments that are None are
+    skipped.
+    """
     return tuple((action,) for action in actions if action is not None)
 
 

@@ -48,7 +48,11 @@ def find_hand_made(
     unmapped: Mapping[str, Sequence[SecretVersion]],
     swarm: SwarmView,
 ) -> Iterator[HandMadeSecret]:
-    """Yield the hand-made Docker secrets of the configured secrets, then those of former ones."""
+    """Yield the hand-made Docker secrets that may hold a former value of one of our secrets.
+
+    Those of the configured ``secrets`` come first. Then come those of the secrets that have left
+    the configuration, whose versions ``unmapped`` has by name.
+    """
     in_use = hand_made_in_use(secrets, swarm)
     for entry in secrets:
         under_alias = swarm.hand_made_under_alias(entry) if entry.aliases else ()

@@ -183,14 +183,14 @@ class Loop:
     credential_end = credential_expiry  # released name
 
     def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
-        """Return a snapshot of Vault's state for a local command; safe in any thread.
+        """Return what this bridge has read from Vault, for a command on the same machine.
 
         Returns None while this bridge does not watch Vault: it is a standby, or no cycle has begun
-        yet.
+        yet. Safe in any thread.
 
         Args:
             patience: Timeout in seconds for Vault's answers.
-            again: Sources that must be read again.
+            again: The paths and roles that must be read again first.
         """
         return self._reconciler.vault_snapshot(patience, again)
 
@@ -204,7 +204,7 @@ class Loop:
     # --- one cycle -------------------------------------------------------------------------------
 
     def plan(self) -> tuple[World, Plan]:
-        """Return the observed world and the plan of one cycle, without applying it."""
+        """Read Vault and the swarm; return what was read and its plan, without applying that."""
         return self._reconciler.plan(self._pause)
 
     def try_to_lead(self) -> bool:
@@ -308,7 +308,7 @@ class Loop:
         return pause
 
     def _cycle_report(self, step: CycleResult | None, began: float, error: str = "") -> CycleReport:
-        """Return the report of a cycle that started at ``began``, on the boot clock."""
+        """Return the report of a cycle; ``began`` is its start, in seconds since boot."""
         return CycleReport(
             at=self._clock(),
             took=self._clock.boot() - began,
@@ -401,7 +401,7 @@ class Loop:
         return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
     def _wait_for_first_read(self, step: CycleResult, deadline: float | None) -> None:
-        """If the plan has no work, wait for Vault's unread paths instead of running idle cycles.
+        """If the plan has no work, wait until every Vault path was read once, and run no cycles.
 
         The wait ends when a cycle is due for another reason, such as a renewal or the deadline.
         """
@@ -453,9 +453,10 @@ class Loop:
     def _request_file_field_changes(
         self, step: CycleResult, selected_names: Collection[str]
     ) -> bool:
-        """Request that changed file fields are applied; return whether there are any.
+        """Store a request that the leader gives services their changed file fields at once.
 
-        A leader with a different configuration would see no change, and drop the request.
+        Return whether there were any to request. Raises ``LeaderConfigurationDiffers`` if the
+        leader has another configuration, because it would see no change and drop the request.
         """
         names = {n.secret for n in step.plan.notices if n.reason == Reason.FIELDS_CHANGED}
         if selected_names:
@@ -506,7 +507,8 @@ class Loop:
     def _pause(self, seconds: float) -> None:
         """Wait for ``seconds``, or until an event or a signal arrives.
 
-        If the next cycle is due anyway, it observes every change that the events announced.
+        Events that have arrived by then start no further cycle, since the next one observes every
+        change that they announced.
         """
         began = self._clock.boot()
         if seconds > 0 and self._wakeup.wait(seconds) and not self._cancellation.is_stop_requested:
@@ -531,7 +533,7 @@ class Loop:
 
 
 def _require_known(selection: SecretSelection, world: World, plan: Plan) -> None:
-    """Raise ``UnknownSecret`` for the first selected name that is unknown."""
+    """Raise ``UnknownSecret`` if the user has named a secret that the bridge does not know."""
     for name in selection.unknown_names(plan, world):
         similar = closest_name(name, (condition.name for condition in plan.conditions))
         hint = f"did you mean {similar}?" if similar else "`vault-bridge status` lists them all"

@@ -67,7 +67,10 @@ REPORT_AFTER_SILENCE = 10.0
 
 @dataclass(slots=True)
 class LastSwarmRead:
-    """Carries the latest read of the swarm from one loop to the next, so that a reload keeps it."""
+    """Keeps the latest read of the swarm while the bridge reloads its configuration.
+
+    Leases are renewed from that read if the swarm becomes unreachable.
+    """
 
     last_read: LastRead | None = None
 
@@ -108,7 +111,10 @@ class OutageLeaseRenewer:
         )
 
     def outage(self, since: float) -> Outage:
-        """Report the outage with each credential's last known state, without asking Vault."""
+        """Return a report on the swarm's outage, with the last known state of each credential.
+
+        Vault is not asked.
+        """
         context = self._context()
         credentials = tuple(
             credential_status_in_outage(version, context) for version in self._versions
@@ -185,11 +191,11 @@ class OutageLeaseRenewer:
 
 
 class SwarmOutageMonitor:
-    """Detects that the swarm is unreachable, and runs an ``OutageLeaseRenewer`` until it answers.
+    """Detects that the swarm is unreachable, and renews leases in Vault until it answers again.
 
     Args:
-        silent_since: Returns since when calls to the engine have gone unanswered, on the boot
-            clock; None if the engine has answered.
+        silent_since: Returns since when calls to the engine have gone unanswered, in seconds since
+            the machine booted; None if the engine has answered.
         log: A structlog logger.
     """
 
@@ -213,7 +219,10 @@ class SwarmOutageMonitor:
 
     @property
     def standby_needs_reads(self) -> bool:
-        """Whether a standby must read the swarm, since there are or may be leased credentials."""
+        """Whether a standby must read the swarm, to know which leases to renew in an outage.
+
+        That is so if there are leased credentials, or may be.
+        """
         last_read = self._last_swarm_read.last_read
         if last_read is None or self._is_any_leased():
             return True
@@ -227,9 +236,9 @@ class SwarmOutageMonitor:
         self.record_success()
 
     def record_outcome(self, outcome: Outcome) -> None:
-        """Add a generation that an action has just stored to the last read of the swarm.
+        """If an action has stored a new credential, add its Docker secret to the last swarm read.
 
-        Its lease is then renewed even if an outage begins before the next read.
+        Its lease is then renewed even if the swarm becomes unreachable before the next read.
         """
         last_read, created = self._last_swarm_read.last_read, outcome.created
         if last_read is None or created is None or Leased.read(created.labels) is None:
@@ -247,9 +256,9 @@ class SwarmOutageMonitor:
             self._failed_at = self._silent_since() or self._clock.boot()
 
     def outage(self) -> Outage | None:
-        """Return the outage to report; None if there is none, or no leased credential.
+        """Return a report on the swarm's present outage; safe in any thread.
 
-        Safe in any thread.
+        The result is None if the swarm is reachable, or if there is no leased credential.
         """
         since = self._unreachable_since(REPORT_AFTER_SILENCE)
         if since is None:
@@ -281,7 +290,7 @@ class SwarmOutageMonitor:
         return any(secret.leased or secret.content.lease for secret in self._desired.secrets)
 
     def _unreachable_since(self, timeout: float) -> float | None:
-        """Return since when the swarm is unreachable, on the boot clock; None if it is reachable.
+        """Return since when the swarm is unreachable, in seconds since boot; None if it answers.
 
         Args:
             timeout: Seconds for which a call may go unanswered.

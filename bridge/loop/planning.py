@@ -60,12 +60,12 @@ from bridge.runtime.clock import Clock
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class PlannedCycle:
-    """A plan with its inputs.
+    """A cycle's plan, with the configuration and the observations from which it was decided.
 
     Attributes:
-        has_full_read: Whether the view of the swarm rests on a fresh full read.
-        postpones: Whether this cycle leaves the writes that need a full read, and are not urgent,
-            to a later cycle.
+        has_full_read: Whether the whole swarm was read just now, and not only what had changed.
+        postpones: Whether this cycle leaves non-urgent writes to a later one, if they would need a
+            read of the whole swarm.
     """
 
     resolved: Resolved
@@ -76,7 +76,7 @@ class PlannedCycle:
 
     @property
     def due_plan(self) -> Plan:
-        """The plan with only the chains that are carried out now."""
+        """The plan without the actions that are postponed to a later cycle."""
         return without_postponed(self.plan) if self.postpones else self.plan
 
 

@@ -137,7 +137,7 @@ class Reconciler:
 
     @property
     def swarm_cache(self) -> SwarmCache:
-        """The cache that receives the swarm's events, which allow the next read to be partial."""
+        """The cached view of the swarm. Events tell it which objects must be read again."""
         return self._observer.swarm.cache
 
     follower = swarm_cache  # released name
@@ -168,13 +168,13 @@ class Reconciler:
         self._observer.wait_for_vault(seconds)
 
     def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
-        """Return a snapshot of Vault's state for a local command; safe in any thread.
+        """Return what this bridge has read from Vault, for a command on the same machine.
 
-        Returns None while this bridge does not watch Vault.
+        Returns None while this bridge does not watch Vault. Safe in any thread.
 
         Args:
             timeout: Timeout in seconds for Vault's answers.
-            refresh: Sources that must be read again.
+            refresh: The paths and roles that must be read again first.
         """
         return self._observer.vault_snapshot(timeout, refresh)
 
@@ -188,8 +188,8 @@ class Reconciler:
     def stand_by(self) -> str:
         """Stop polling Vault until the next cycle, because another bridge leads.
 
-        A standby follows the swarm if there are leases, since it may be the only bridge that
-        survives a loss of quorum.
+        A standby keeps reading the swarm if there are leases. It may be the only bridge that
+        survives a loss of quorum, and must then know which leases to renew.
 
         Returns:
             The reason why this bridge could not take over, if a restart would help; else empty.
@@ -231,7 +231,7 @@ class Reconciler:
     lead = try_to_lead  # released name
 
     def plan(self, pause: Callable[[float], object]) -> tuple[World, Plan]:
-        """Return the observed world and the plan of one cycle, without applying it.
+        """Read Vault and the swarm; return what was read and its plan, without applying that.
 
         Args:
             pause: Sleeps for the given seconds before a confirming read, which is needed if
@@ -255,7 +255,11 @@ class Reconciler:
         return self._planning.decide(resolved, world, self._memory)
 
     def _other_leader_has_alias_values(self) -> bool:
-        """Return whether another bridge leads, and has the values for aliases in its memory."""
+        """Return whether another bridge leads, and so keeps the credentials that aliases need.
+
+        Vault returns such a credential only once, so only the leader has it, in memory. The result
+        is False if no secret with an alias has such credentials.
+        """
         are_needed = any(s.aliases and s.source.is_issued_once for s in self._desired.secrets)
         if not are_needed or self._wiring.lead.leads:
             return False
@@ -277,9 +281,9 @@ class Reconciler:
     keep_to = restrict_to_reviewed  # released name
 
     def defer_next_decision(self, timeout: float) -> None:
-        """Let the next cycle wait up to ``timeout`` seconds for unread paths before it decides.
+        """Let the next cycle wait up to ``timeout`` seconds until every Vault path was read once.
 
-        The cycle waits only if this bridge leads and the swarm seems idle.
+        It waits before it decides, and only if this bridge leads and the swarm seems idle.
         """
         self._decide_by = self._clock.boot() + timeout
 
@@ -364,10 +368,11 @@ class Reconciler:
         return CycleResult(world, plan, outcomes)
 
     def _back_up_new_labels(self, outcomes: Iterable[Outcome]) -> None:
-        """Update the copies of labels at once if a credential was issued or a version set aside.
+        """Back up versions' labels at once if a credential was issued or a version set aside.
 
-        The next cycle may come much later. Perhaps no spec names that version, so a clean-up could
-        remove its Docker secret, and only a copy could restore the labels.
+        The backups are labels on other Docker secrets, and each cycle updates them. But the next
+        cycle may come much later. If no service uses the version, a clean-up could remove its
+        Docker secret before then, and only a backup could restore the labels.
         """
         if any(map(_has_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
@@ -376,7 +381,10 @@ class Reconciler:
                 )
 
     def _schedule_reads_and_save_view(self, cycle: PlannedCycle, *, leads: bool) -> None:
-        """Schedule the reads that a plan needs, and save the view for renewals during an outage."""
+        """Schedule the Vault reads that a plan needs, and save this cycle's view of the swarm.
+
+        If the swarm becomes unreachable, the saved view says which leases to renew.
+        """
         self._observer.schedule_reads(cycle.plan, leads=leads)
         world, retired = cycle.world, ids_retired_by(cycle.due_plan)
         self.outages.record_read(
@@ -384,9 +392,9 @@ class Reconciler:
         )
 
     def _distrust_cache_if_unanswered(self) -> None:
-        """Make the next read a full one if the latest call got no answer.
+        """Make the next cycle read the whole swarm if the latest call to Docker got no answer.
 
-        A partial read may send no request at all, and would then hide the outage.
+        A read of only the changed objects may send no request at all, and would hide the outage.
         """
         if self._wiring.swarm.silent_since is not None:
             self.swarm_cache.invalidate_all()
@@ -404,7 +412,7 @@ class Reconciler:
         return self._requests.answer(world.swarm, read_swarm, fresh=fresh)
 
     def _write_evidence_head(self, labels: dict[str, str]) -> None:
-        """Write the head of the evidence chain, even after a stop request.
+        """Store in the state config where the chain of audit records ends, even during a shutdown.
 
         Otherwise the next bridge would not know the last records.
         """
@@ -444,10 +452,11 @@ class Reconciler:
         self._memory = replace(memory, values=values.names)
 
     def _write_problems(self, plan: Plan, world: World) -> None:
-        """Write Vault's errors, unchecked credentials and refused writes to the swarm.
+        """Store in the swarm the problems that only the leader knows, so that commands show them.
 
-        Operators' commands read them there. If a write fails, the cycle continues, and the next
-        cycle tries again.
+        These are Vault's errors, the credentials that get no test login (``precheck``), and the
+        writes that a server refuses. If storing fails, the cycle continues, and the next cycle
+        tries again.
         """
         if self._wiring.must_not_act():
             return
@@ -470,7 +479,7 @@ class Reconciler:
 
 
 def _has_stored_lease_or_quarantine(outcome: Outcome) -> bool:
-    """Return whether an action has recorded a generation or a quarantine."""
+    """Return whether an action has stored a new credential, or has set a version aside."""
     action = outcome.action
     quarantines = isinstance(action, Annotate) and action.quarantine_count > 0
     return outcome.result == Result.DONE and (quarantines or isinstance(action, MintGeneration))

@@ -94,18 +94,25 @@ class VaultRequestHandler:
             yield
 
     def pause(self) -> None:
-        """Stop polling until ``answer``, since another bridge leads."""
+        """Stop polling for requests, because another bridge leads.
+
+        The next call of ``answer`` resumes the polling.
+        """
         if self._watcher:
             self._watcher.pause()
 
     def answer(self, view: SwarmView, read_swarm: Callable[[], SwarmView], *, fresh: bool) -> bool:
-        """Answer the new requests in Vault; return whether ``view`` may be outdated as a result.
+        """Carry out and answer the new requests that operators have written to Vault.
 
         One call answers at most ``MAX_ANSWERS_PER_CYCLE`` requests.
 
         Args:
             read_swarm: Reads the whole swarm.
-            fresh: Read the path first, so that a pause holds a version that was written after it.
+            fresh: Read the request path now instead of using its latest poll. If an operator asks
+                for a pause and then writes a version, the pause is thus seen in time.
+
+        Returns:
+            Whether the swarm may have changed, so that ``view`` is outdated.
 
         Raises:
             SwarmError: The swarm gives no usable answer.
@@ -138,10 +145,10 @@ class VaultRequestHandler:
     def _next_log_update(
         self, view: SwarmView, latest: KvDocument | VaultError | None
     ) -> _LogUpdate:
-        """Return the request log after one more step, and the label changes to write with it.
+        """Return the next state of the log of answered requests, and the labels to write with it.
 
-        A step answers the next request, starts a log for a new path, or records or clears a read
-        error.
+        One call answers the next request, starts a log for a new path, or records or clears a read
+        error. ``latest`` is Vault's latest answer for the path to which operators write requests.
         """
         log, path = view.vault_requests, self._path
         if path is None or log.path != str(path):
@@ -158,7 +165,7 @@ class VaultRequestHandler:
             return log, LabelChanges()  # a later cycle reads it
 
     def _first_log(self, path: KvPath) -> RequestLog:
-        """Return a new request log that skips every request written to the path so far."""
+        """Return a new log of answered requests, which skips those already in ``path``."""
         now = current_vault_time(self._vault)
         document = read_versions(self._vault, path)
         log = RequestLog(path=str(path), after=now)
@@ -201,10 +208,10 @@ class VaultRequestHandler:
     def _answer_version(
         self, path: KvPath, document: KvDocument, number: int, view: SwarmView
     ) -> tuple[RequestAnswer | None, LabelChanges]:
-        """Carry out the request in one version of the path; return the answer and label changes.
+        """Carry out the request that an operator wrote as version ``number`` of a KV path.
 
-        The answer is None if Vault has reused the version's number meanwhile. Raises
-        ``VaultError``.
+        Return the answer, and the changes to the state config's labels. The answer is None if Vault
+        has reused the version's number meanwhile. Raises ``VaultError``.
         """
         answer = partial(self._build_answer, document, number)
         created = document.versions[number].created

@@ -107,25 +107,29 @@ class Observer:
         self._watcher.wait_for_all(seconds, self._stopping)
 
     def pause(self) -> None:
-        """Stop polling Vault and verifying services until ``observe``: another bridge leads."""
+        """Stop polling Vault and verifying services, because another bridge leads.
+
+        The next call of ``observe`` resumes the polling.
+        """
         self._watcher.pause()
         self._verifier.set_requested(())
 
     @property
     def poll_period(self) -> float:
-        """Seconds between two requests for one path, as far as ``max_rps`` allows."""
+        """Seconds between two polls of one Vault path, lengthened if ``max_rps`` requires that."""
         return self._watcher.period
 
     period = poll_period  # released name
 
     def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
-        """Return a snapshot of Vault's state for a local command; safe in any thread.
+        """Return what this bridge has read from Vault, for a command on the same machine.
 
-        Returns None while this bridge does not watch Vault. Leases are as of the latest cycle.
+        Returns None while this bridge does not watch Vault. Leases are as of the latest cycle. Safe
+        in any thread.
 
         Args:
             patience: Timeout in seconds for Vault's answers.
-            again: Sources that must be read again.
+            again: The paths and roles that must be read again first.
         """
         view = self._watcher.vault_snapshot(patience, again)
         return replace(view, generations=self._generations) if view else None
@@ -134,7 +138,7 @@ class Observer:
 
     @property
     def next_read_at(self) -> float:
-        """The time of the next read that no event would prompt, in seconds since the epoch."""
+        """When Vault, its leases or the swarm's tasks must next be polled, in epoch seconds."""
         vault_due = self._watcher.next_due_at
         leases_due = self._lookups_due if self._lookups.views else float("inf")
         tasks_due = self.swarm.cache.next_poll_at + self._clock.boot_offset
@@ -147,7 +151,9 @@ class Observer:
     due = next_read_at  # released name
 
     def observe(self, *, vault: bool = False) -> tuple[World, Resolved]:
-        """Observe both servers; return the world, and the configuration resolved against it.
+        """Read Vault and the swarm; return what was read, and the resolved configuration.
+
+        In the resolved configuration, trees and services' labels are expanded into secrets.
 
         Args:
             vault: Read all of Vault's paths and leases, even those that are not due.
@@ -192,9 +198,9 @@ class Observer:
     def observe_after_first_read(
         self, world: World, timeout: float
     ) -> tuple[World, Resolved] | None:
-        """Wait at most ``timeout`` seconds for Vault's unread paths, then observe again.
+        """Wait up to ``timeout`` seconds until every Vault path was read once, then observe again.
 
-        Return None without waiting if no path is unread, no time is left, or the swarm may have
+        Return None without waiting if all paths were read, no time is left, or the swarm may have
         work to do. The caller then decides on ``world``.
 
         Raises:
@@ -210,9 +216,10 @@ class Observer:
     after_first_read = observe_after_first_read  # released name
 
     def take_newly_requested_sources(self, swarm: SwarmView) -> set[Source]:
-        """Return the paths and roles of the secrets that got a command since the previous call.
+        """Return the Vault paths and roles of the secrets that got a command since the last call.
 
-        A command often follows a write to Vault, which no poll has seen yet.
+        The caller reads them again, because an operator often runs a command just after a write to
+        Vault that no poll has seen yet.
         """
         commands = {*swarm.wishes.items(), *swarm.approvals.items(), *swarm.resumed.items()}
         names = {name for name, _ in commands - self._commands}
@@ -249,11 +256,14 @@ class Observer:
         return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
     def _update_watched_sources(self, world: World) -> tuple[VaultView, Resolved]:
-        """Update which tree paths and former roles are polled.
+        """Update the set of Vault paths and roles that are polled.
 
-        Return the view of Vault, and the configuration resolved against it.
+        The set changes with the paths of trees, and with the roles that are no longer configured
+        but whose credentials still exist. With background threads, answers for new paths arrive
+        later and wake the loop.
 
-        With background threads, answers for new paths arrive later and wake the loop.
+        Returns:
+            The view of Vault, and the configuration with trees and labels expanded into secrets.
         """
         view, resolved = world.vault, resolve(self._configured, world)
         roles = former_roles(resolved.desired, world.swarm, self._namespace)

@@ -54,21 +54,21 @@ def full_decision_interval(took: float) -> float:
 
 
 def full_read_pause(took: float, waiting: int) -> float:
-    """Return the seconds after a full read during which non-urgent writes wait for the next one.
+    """Return for how many seconds to postpone non-urgent writes after reading the whole swarm.
 
-    After its update, each waiting service will need a full read before its former version is marked
-    unused or removed. Postponing lets many services share one read, so that the cost for each
-    service does not grow with the swarm.
+    Marking a version as unused, or removing it, needs a fresh read of the whole swarm, and each
+    waiting service will cause such a write after its update. Postponing lets many of them share one
+    read, so that the cost for each service does not grow with the swarm.
 
     Args:
-        took: The duration of the latest full read, in seconds.
-        waiting: The number of services that wait for ``max_in_flight``.
+        took: The duration of the latest read of the whole swarm, in seconds.
+        waiting: The number of services whose update waits for ``max_in_flight``.
     """
     return min(took * waiting, MAX_WRITE_POSTPONEMENT)
 
 
 class EventRateLimiter:
-    """A rate limit for the cycles that events trigger; it only takes effect during a storm.
+    """Limits how often events may start a cycle. It only takes effect during a flood of events.
 
     A cycle sees everything that happened before it began, so no event is lost between two cycles.
     """

@@ -17,7 +17,10 @@ LAST_ANSWER_TIMEOUT = 1.0
 
 
 def first_read_timeout(desired: Desired, world: World, max_rps: float) -> float:
-    """Return the most seconds to wait for the unread paths; 0 to decide at once."""
+    """Return how many seconds to wait at most for the Vault paths that were never read yet.
+
+    The result is 0 if all paths were read, or if the swarm may have work that should not wait.
+    """
     unread = sum(answer == NOT_READ_YET for answer in world.vault.paths.values())
     if not unread or not _seems_idle(desired, world.swarm):
         return 0.0

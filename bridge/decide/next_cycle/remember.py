@@ -94,7 +94,10 @@ def next_memory(
 
 
 def _content_verdicts(memory: Memory, outcomes: Iterable[Outcome]) -> dict[str, ContentVerdict]:
-    """Return the verdicts on refused content, by secret name."""
+    """Return the latest refusal of a Vault version's content for each secret, by secret name.
+
+    The refusals in ``outcomes`` are added to those in ``memory``.
+    """
     refused = {
         outcome.action.secret: outcome.verdict
         for outcome in outcomes
@@ -134,7 +137,11 @@ def _recent_update_times(
 
 
 def _first_seen_times(context: Context) -> Mapping[tuple[str, float], float]:
-    """Return when this process first saw each version, lost task and update: ``Memory.met``."""
+    """Return when this process first saw each version, lost task and service update.
+
+    A key is the object's id with the time at which the update started, or with 0 for a version or
+    task. The result becomes ``Memory.met``.
+    """
     met_at = context.memory.first_observed_at
     undated = [(version.id, 0.0) for version in context.own_versions]
     undated += [(task, 0.0) for task in context.swarm.lost_tasks]
@@ -177,10 +184,13 @@ def _backoff_after_failed_issue(
     *,
     lease_left: bool,
 ) -> Backoff:
-    """Return the backoff after a failure to issue a credential, with the issuer and request added.
+    """Return ``backoff``, adjusted for a failed attempt to issue a credential.
 
-    If this try and an earlier one may each have left a valid credential behind, the backoff is six
-    hours, unless the new credential is urgent.
+    The result notes the action's issuer and the operator's request, so that a change of either can
+    end the wait.
+
+    ``lease_left`` says whether this attempt may have left a valid credential behind in Vault. If an
+    earlier attempt may have too, the backoff is six hours, unless the new credential is urgent.
     """
     leases_left = before.leases_left if before else 0
     backoff = replace(
@@ -220,7 +230,10 @@ def _current_version_first_seen(
 
 
 def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
-    """Return ``Memory.watches``: the task history of each service that has a candidate version."""
+    """Return what was observed so far of the tasks of each service on a candidate, by service id.
+
+    The result becomes ``Memory.watches``.
+    """
     watches: dict[str, TaskWatch] = {}
     for service in context.swarm.services:
         trial = candidate_version_ids(service, context.swarm, context.instance)

@@ -76,10 +76,10 @@ _SecretAndService = tuple[str, str]
 def forecast_changes(
     desired: Desired, world: World, plan: Plan, memory: Memory, now: float
 ) -> Forecast:
-    """Return the changes and holds that a plan leads to.
+    """Return the changes and holds that will follow from a plan, including those of later cycles.
 
     Args:
-        plan: The next cycle's plan for this world.
+        plan: The plan that the next cycle would carry out, decided from ``world``.
     """
     world, plan = _simulate_adoptions(desired, world, plan, memory, now)
     at_once = _without_limits(desired, len(world.swarm.services))
@@ -140,7 +140,11 @@ def _simulate_requests(
 
 
 def _without_limits(desired: Desired, services: int) -> Desired:
-    """Return a configuration in which no service waits for its turn, or for ``settle``."""
+    """Return the configuration with the limits lifted that make services wait for their update.
+
+    ``max_in_flight`` is raised above ``services``, the number of services, and the delay
+    ``rollout.settle`` becomes 0.
+    """
     rollout = replace(desired.rollout, max_in_flight=services + 1, part_in_flight=0.0, settle=0.0)
     return replace(desired, rollout=rollout)
 
@@ -153,7 +157,7 @@ def _without_waves(desired: Desired) -> Desired:
 def _holds_behind_stuck_wave(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> Mapping[_SecretAndService, Hold]:
-    """Return the holds of services behind an earlier wave that needs an operator."""
+    """Return the holds of services that wait for a wave which only an operator can unblock."""
     if not (desired.rollout.waves or any(secret.waves for secret in desired.secrets)):
         return {}
     waiting = (h for h in decide(desired, world, memory, now).holds if not h.waits)
@@ -184,7 +188,7 @@ def _estimated_duration(changes: Iterable[Change], swarm: SwarmView, rollout: Ro
 
 
 def _update_duration(service: Service) -> float:
-    """Estimate for how long an update counts towards ``max_in_flight``."""
+    """Estimate the seconds for which a service's update takes up a slot of ``max_in_flight``."""
     if service.is_job or not service.desired_tasks:
         return _TASKLESS_UPDATE_SECONDS
     latest = service.update_completed - service.update_started
@@ -290,7 +294,7 @@ def _simulated_generation_labels(
 def _with_valid_generation(
     vault: VaultView, action: MintGeneration, issued: DockerSecret, now: float
 ) -> VaultView:
-    """Return the view of Vault in which a simulated generation is valid."""
+    """Return the view of Vault as it would be if the simulated credential ``issued`` were valid."""
     if action.source.ending != InvalidatedBy.ROTATION:
         life = Life(started=now, ends=now + _FORECAST_TTL, granted=_FORECAST_TTL, renewed=False)
         custody = replace(life, renewed=True, period=_FORECAST_TTL)
@@ -310,11 +314,13 @@ def _with_valid_generation(
 def _changes(
     plan: Plan, next_plan: Plan, swarm: SwarmView, stuck: Collection[_SecretAndService]
 ) -> Iterator[Change]:
-    """Yield the creations, then the rollouts, then the revocations and removals; each once.
+    """Yield the changes to show in a forecast: creations, rollouts, then revocations and removals.
 
     Args:
-        stuck: The pairs of secret and service that wait behind a stuck wave. Their rollouts in
-            ``next_plan`` are left out.
+        plan: The next cycle's plan.
+        next_plan: The plan that would follow it. A service that both update is shown once.
+        stuck: The pairs of secret and service that wait for a wave which only an operator can
+            unblock. Their rollouts in ``next_plan`` are left out.
     """
     actions = [action for chain in plan.chains for action in chain]
     yield from _creations(actions)
@@ -374,10 +380,13 @@ def _updates_by_service(actions: Iterable[Action]) -> dict[str, RollService]:
 def _merged_roll(
     begun: RollService | None, later: RollService | None, stuck: Collection[_SecretAndService]
 ) -> RollService | None:
-    """Merge a service's update in this cycle with its forecast update; None if nothing changes.
+    """Merge two updates of one service into one; return None if it would replace no secret.
 
-    This cycle may replace only some of the service's secrets. Forecast replacements that are in
-    ``stuck`` are left out.
+    Args:
+        begun: The update in this cycle, which may replace only some of the service's secrets.
+        later: The update that is forecast to follow.
+        stuck: The pairs of secret and service that wait for a blocked wave. They are left out of
+            ``later``.
     """
     roll = begun or later
     if roll is None:
@@ -479,10 +488,16 @@ def _remaining_holds(
     stuck: Mapping[_SecretAndService, Hold],
     rolled: Collection[_SecretAndService],
 ) -> Iterator[Hold]:
-    """Yield the lasting holds that remain after the plan, one per secret and service.
+    """Yield the holds that will remain after ``plan`` and not lift by themselves.
 
-    A hold on a service counts only if ``next_plan`` or ``stuck`` holds that service too, because
-    ``plan`` may remove the label that causes the hold.
+    There is at most one for each pair of secret and service. A hold on a service counts only if
+    ``next_plan`` or ``stuck`` holds that service too, because ``plan`` may remove the label that
+    causes the hold.
+
+    Args:
+        next_plan: The plan that would follow ``plan``.
+        stuck: The holds of the services that wait for a blocked wave.
+        rolled: The pairs that the forecast shows as updated; they get no hold.
     """
     still_held = {(h.secret, h.service) for h in next_plan.holds if not h.waits} | stuck.keys()
     reported = set(rolled)
@@ -496,7 +511,11 @@ def _remaining_holds(
 def _services_in_state(
     state: State, conditions: Iterable[Condition], rolled: set[tuple[str, str]]
 ) -> Iterator[tuple[str, ServiceCondition]]:
-    """Yield ``(secret name, service)`` for each service in ``state`` and not in ``rolled``."""
+    """Yield ``(secret name, service)`` for each service that is in ``state``.
+
+    ``rolled`` has the pairs of secret and service name that the forecast shows already. They are
+    skipped.
+    """
     for condition in conditions:
         for service in condition.services:
             if service.state == state and (condition.name, service.name) not in rolled:
@@ -504,9 +523,10 @@ def _services_in_state(
 
 
 def _notices_for_held_secrets(plan: Plan) -> Iterator[Hold]:
-    """Yield a notice for each ``Held`` secret without a hold in the plan, such as an unmapped one.
+    """Yield a notice for each secret whose state is ``Held``, but for which the plan has no hold.
 
-    Otherwise the forecast would list that secret as up to date.
+    An example is a secret that has left the configuration. Without the notice, the forecast would
+    list it as up to date.
     """
     reported = {hold.secret for hold in plan.holds}
     for condition in plan.conditions:
@@ -529,7 +549,7 @@ def _waiting_conditions(
 
 
 def is_shown_as_change(action: Action) -> bool:
-    """Return whether an action is shown as a change; label writes and renewals are not."""
+    """Return whether `plan` lists an action as a change; it omits label writes and renewals."""
     if isinstance(action, TendGeneration):
         return action.step in _REVOCATION_STEPS
     return isinstance(action, CreateSecret | MintGeneration | RollService | RemoveSecret)

@@ -47,9 +47,10 @@ _NOT_IN_PLAN_MESSAGE = "it is not part of the plan that is carried out"
 
 
 def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) -> World:
-    """Return the world with the versions hidden that ``plan`` would create but the plan file lacks.
+    """Return the world without the new Vault versions that the reviewed plan file does not list.
 
-    Vault's answer for each such source is replaced by the error ``NotInPlan``.
+    For each version that ``plan`` would create and ``reviewed`` lacks, Vault's answer for its path
+    or role is replaced by the error ``NotInPlan``.
     """
     hidden: dict[Source, Document | Unreadable] = {}
     for action in (action for chain in plan.chains for action in chain):
@@ -68,10 +69,11 @@ def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) ->
 def only_reviewed_changes(
     plan: Plan, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]
 ) -> Plan:
-    """Return the reviewed part of a plan; the rest is held.
+    """Return the plan with only the changes that the reviewed plan file allows; the rest is held.
 
     Args:
-        begun: Ids of the services whose reviewed rollout has begun, which changed their index.
+        begun: Ids of the services whose reviewed rollout has begun. That update has changed their
+            ``Version.Index``, so it is no longer compared with the index in the file.
     """
     kept: list[Chain] = []
     dropped: list[Chain] = []
@@ -129,7 +131,11 @@ def _is_allowed(
 
 
 def _may_switch(action: SwitchAlias, reviewed: PlanFile) -> bool:
-    """Return whether the plan file has this alias switch, or creates or rolls out its version."""
+    """Return whether the reviewed plan file allows the switch of an alias.
+
+    It does if it lists the switch itself, or if it creates or rolls out the version that the alias
+    would get.
+    """
     name = action.version.docker_name
     if any(
         (ChangeKind.CREATE, docker_name) in reviewed.by_name
@@ -154,7 +160,10 @@ def _may_roll(
 
 
 def _not_in_plan_holds(chain: Chain) -> Iterator[Hold]:
-    """Yield the holds for a dropped chain; removals and revocations are dropped silently."""
+    """Yield the holds that report actions which were dropped because nobody has reviewed them.
+
+    Dropped removals and revocations get no hold.
+    """
     for action in chain:
         if isinstance(action, CreateSecret | MintGeneration | RollService | SwitchAlias):
             names, service = affected_names(action)

@@ -23,7 +23,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def needs_full_decision(before: Context, after: Context) -> bool:
-    """Return whether an input has changed that may concern any secret."""
+    """Return whether all secrets must be decided again, since an input that they share has changed.
+
+    Examples are a setting, a node, and the pause of all secrets.
+    """
     if after.now < before.now:
         return True  # a deadline that had passed may lie ahead again
     if replace(before.desired, secrets=()) != replace(after.desired, secrets=()):
@@ -36,9 +39,10 @@ def needs_full_decision(before: Context, after: Context) -> bool:
 
 
 def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
-    """Return the view with only the fields whose change requires deciding all secrets again.
+    """Return the view of the swarm with only the fields whose change may affect every secret.
 
-    Every field is kept unless it is known to concern single secrets or none.
+    A field is emptied only if it is known to concern single secrets, or none. If the rest differs
+    between two cycles, all secrets are decided again.
     """
     return replace(
         swarm,
@@ -69,7 +73,11 @@ def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
 
 
 def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
-    """Return the global pause, the hold for unwritable evidence, and the next window."""
+    """Return the inputs that can hold every secret at once, to compare them between cycles.
+
+    These are the pause of all secrets, the error that keeps audit evidence from being written, and
+    the time at which the next rollout window opens.
+    """
     audit = context.swarm.audit
     return (
         context.swarm.pauses.get(""),
@@ -79,7 +87,11 @@ def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
 
 
 def changed_input_keys(before: Context, after: Context) -> Iterator[Key]:
-    """Yield the keys of the secrets and objects whose own inputs have changed."""
+    """Yield a key for each secret, path or swarm object whose inputs differ between two decisions.
+
+    Such inputs are a secret's pause, Vault's answer for a path, or an entry in the memory. A key is
+    the id or name by which the object's group is found.
+    """
     yield from _changed_in_swarm(before.swarm, after.swarm)
     yield from _changed_in_vault(before, after)
     yield from _changed_in_memory(before, after)
@@ -126,10 +138,11 @@ def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
 
 
 def _changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
-    """Yield the keys of the entries that have changed in the memory between cycles.
+    """Yield a key for each secret or swarm object whose entry in the memory has changed.
 
-    Its other fields need no comparison: a secret with a backoff or a running trial is decided in
-    every cycle, and a time that is not remembered yet counts as now.
+    Not every field of the memory needs comparing. A secret with a backoff, or with a version that
+    is still being tried, is decided in every cycle anyway. And a time that is not remembered yet
+    counts as now.
     """
     former, memory = before.memory, after.memory
     yield from map(secret_key, changed_keys(former.seen, memory.seen))

@@ -50,7 +50,7 @@ _QueuePosition = tuple[tuple[int, ...], float, str]
 
 
 class IncrementalPlanner:
-    """Runs ``decide`` and ``next_memory`` only for the secrets that a change can affect.
+    """Makes each cycle's plan and memory by deciding only the secrets that a change can affect.
 
     It caches the results for all other secrets between cycles. It does no I/O, and losing the cache
     only costs time.
@@ -76,7 +76,7 @@ class IncrementalPlanner:
 
     @property
     def queued_service_count(self) -> int:
-        """The number of services that wait only for ``max_in_flight``."""
+        """The number of services whose update waits only for a free slot of ``max_in_flight``."""
         return len(self._queue)
 
     def clear_cache(self) -> None:
@@ -92,11 +92,11 @@ class IncrementalPlanner:
         *,
         postpones: bool = False,
     ) -> Plan:
-        """Return the plan of a cycle.
+        """Return the plan of a cycle, reusing cached results for the secrets that have not changed.
 
         Args:
-            postpones: Whether the caller will skip the chains that ``may_be_postponed``. If so,
-                such chains are copied from the cache instead of being decided again.
+            postpones: Whether the caller will leave non-urgent writes, such as removals, to a later
+                cycle. If so, they are copied from the cache instead of being decided again.
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
@@ -134,13 +134,13 @@ class IncrementalPlanner:
         )
 
     def input_ids_of(self, chains: Iterable[Chain]) -> set[str]:
-        """Return the ids of the services and Docker secrets on which these chains depend."""
+        """Return the ids of the services and Docker secrets on which these actions depend."""
         return self._group_of(_keys_of(chains)).ids
 
     # --- what to decide ---------------------------------------------------------------------------
 
     def _index_inputs(self, inputs: Context) -> set[Key]:
-        """Index the inputs; return the keys of the objects that have changed."""
+        """Update the index of links between secrets and services; return the keys that changed."""
         keys = self._links.index_configuration(inputs.desired.secrets)
         if keys:
             listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
@@ -149,7 +149,10 @@ class IncrementalPlanner:
         return keys | self._links.index_swarm(inputs.swarm)
 
     def _due_keys(self, before: Context, inputs: Context, postpones: bool) -> Iterator[Key]:
-        """Yield the keys that must be decided even though their objects have not changed."""
+        """Yield the keys of the secrets and services that need a new decision even if unchanged.
+
+        For example, their cached result has expired, or they have a backoff or a pending request.
+        """
         swarm, now = inputs.swarm, inputs.now
         yield from self._keys_to_decide_again
         for name, result in self._results.items():
@@ -177,8 +180,9 @@ class IncrementalPlanner:
     def _with_one_running_service(self, group: LinkedObjects) -> LinkedObjects:
         """Return the group plus, for each shared secret, one other service with a running task.
 
-        The group's own services may have no running task, which would change the shared secret's
-        result.
+        A secret is shared if services outside the group use it too. The group's own services may
+        have no running task. Decided with them alone, the secret would get another result than with
+        all its services.
         """
         own = group.services
         running = set()
@@ -191,9 +195,10 @@ class IncrementalPlanner:
         return group | self._group_of(map(service_key, running)) if running else group
 
     def _with_next_queued_services(self, group: LinkedObjects, inputs: Context) -> LinkedObjects:
-        """Return the group plus the first ``max_in_flight + 1`` other services in the queue.
+        """Return the group plus the next services that wait for a slot of ``max_in_flight``.
 
-        At least one of these must go on waiting, so the services behind them need no new decision.
+        One more service is added than there are slots. At least one of them must therefore go on
+        waiting, so the services behind them in the queue need no new decision.
         """
         changed = group.services
         positions = (position for name, position in self._queue.items() if name not in changed)
@@ -255,10 +260,14 @@ class IncrementalPlanner:
     def _complete_shared_results(
         self, results: dict[str, SecretResult], group: LinkedObjects
     ) -> list[str]:
-        """Replace each shared secret's partial result in ``results`` by a result for all services.
+        """Extend ``results`` to the services outside the group that use the group's secrets.
 
-        Return the names of the secrets for which that fails because the result has changed. All
-        their services must then be decided.
+        Such a shared secret was decided with the group's services only. If its new result agrees
+        with the cached one, the other services' conditions are taken from the cache.
+
+        Returns:
+            The names of the secrets whose results disagree. The caller must decide them again,
+            with all their services.
         """
         disturbed = []
         for name in group.shared_secrets:
@@ -303,7 +312,10 @@ class IncrementalPlanner:
 
 
 def _reports_of(results: Iterable[SecretResult]) -> Plan:
-    """Return a plan with the conditions, holds, notices and new versions of ``results``."""
+    """Combine the results of single secrets into a plan of their conditions, holds and notices.
+
+    The plan's only actions are those that mirror new versions.
+    """
     creations: list[Chain] = []
     holds: list[Hold] = []
     notices: list[Hold] = []
@@ -325,9 +337,10 @@ def _reports_of(results: Iterable[SecretResult]) -> Plan:
 def _with_cached_results(
     plan: Plan, reused: Iterable[SecretResult], services: Iterable[ServiceDeadlines]
 ) -> Plan:
-    """Return the plan with the postponed chains, wakeups and progress of cached results added.
+    """Return a group's plan, extended by the cached results of the secrets outside the group.
 
-    The ids of their unconfirmed generations are added too.
+    They add their postponed actions, their wakeup times, whether a rollout is under way, and the
+    ids of their credentials that are not known to work.
     """
     chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
     moving = plan.moving
@@ -382,7 +395,11 @@ def _service_ids(chains: Iterable[Chain]) -> Iterator[str]:
 
 
 def _merge_group_memory(part: Memory, before: Memory, group: LinkedObjects) -> Memory:
-    """Return the group's new memory ``part``, with the entries of other objects from ``before``."""
+    """Return the whole memory after a cycle that has decided only one group.
+
+    The entries for the group's secrets and services come from ``part``, and all others from
+    ``before``, the previous cycle's memory.
+    """
     ids = group.ids
 
     def pairs_of_group(keys: Iterable[tuple[str, _K]]) -> list[tuple[str, _K]]:
@@ -403,7 +420,7 @@ def _merge_group_memory(part: Memory, before: Memory, group: LinkedObjects) -> M
 def _with_entries_replaced(
     whole: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]
 ) -> dict[_K, _V]:
-    """Return a copy of a mapping with the entries of ``part`` in place of the ``former`` keys."""
+    """Return a copy of ``whole`` without the keys in ``former``, plus the entries of ``part``."""
     result = dict(whole)
     for key in former:
         if key not in part:

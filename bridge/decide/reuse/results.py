@@ -51,11 +51,11 @@ _QUEUE_REASONS = frozenset(
 
 @dataclass(kw_only=True, slots=True)
 class SecretResult:
-    """The part of a plan that concerns one secret.
+    """The part of a plan that concerns one secret, which is cached so that later cycles reuse it.
 
     Attributes:
-        creations: The chain that mirrors a new version. It stays valid until it is carried out.
-        postponed: The secret's chains that may wait for a later full read of the swarm.
+        creations: The actions that mirror a new version. They stay valid until carried out.
+        postponed: The non-urgent actions, which may wait for a later read of the whole swarm.
         unconfirmed: Ids of the generations whose credential is not known to be valid.
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: When the result may change without any event; infinity if never.
@@ -78,17 +78,22 @@ class SecretResult:
 
 @dataclass(frozen=True, slots=True)
 class ServiceDeadlines:
-    """When a service next needs a cycle (``wake_at``), and until when its result may be reused."""
+    """The two times that are cached with the decision about a service.
+
+    Attributes:
+        wake_at: When the service needs a cycle even if no event comes; infinity if never.
+        valid_until: When the cached decision expires, so that the service is decided again.
+    """
 
     wake_at: float
     valid_until: float
 
 
 def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
-    """Return whether a decision needs all secrets and services, not only one linked group.
+    """Return whether a decision is only correct if it is made for all secrets and services at once.
 
-    The results of such a decision are not cached, and a decision about a group must be repeated for
-    the whole swarm.
+    An example is an adoption, which searches all hand-made Docker secrets. Such a decision is not
+    cached. If it was made for one group, it must be repeated for the whole swarm.
     """
     swarm = decided.context.swarm
     if swarm.unread or not swarm.has_state:
@@ -105,7 +110,10 @@ def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
 
 
 def results_by_secret(decided: PlanWithSteps) -> dict[str, SecretResult]:
-    """Return each secret's result by its name; the empty name has the holds on all of them."""
+    """Split a plan into one part for each secret, keyed by the secret's name.
+
+    Holds that apply to all secrets are under the empty name.
+    """
     results = _reports_by_secret(decided)
     now = decided.context.now
     for name, at in _wakeups(decided):
@@ -122,7 +130,10 @@ def results_by_secret(decided: PlanWithSteps) -> dict[str, SecretResult]:
 
 
 def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
-    """Return the deadlines of each service whose cached result expires, by service name."""
+    """Return when each service next needs a cycle, and when the cached decision about it expires.
+
+    The result is keyed by service name. Services whose decision never expires are left out.
+    """
     context, times = decided.context, {}
     for rollout in set(_rollouts(decided)):
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
@@ -138,12 +149,16 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
 def complete_shared_result(
     partial: SecretResult, earlier: SecretResult, services: Collection[str]
 ) -> SecretResult | None:
-    """Return a shared secret's result for all its services, from a decision about some of them.
+    """Extend the decision about a secret from some of its services to all of them, if possible.
 
-    ``partial`` was decided for ``services`` alone, and ``earlier`` for all services while the
-    secret was at rest. The other services have not changed since. So if the two results agree,
-    ``earlier`` still holds, and only gets the new task counts and phases. If they differ, the
-    answer is None, and all services must be decided.
+    The other services have not changed since ``earlier``. So if the two results agree, ``earlier``
+    is still right, and only gets the new task counts and rollout phases. If they differ, the answer
+    is None, and the caller must decide all services.
+
+    Args:
+        partial: The new result, which was decided with ``services`` alone.
+        earlier: The cached result for all services, from when the secret was ``Synced`` and nothing
+            was due for it.
     """
     if partial.condition is None or earlier.condition is None:
         return None
@@ -164,7 +179,10 @@ def complete_shared_result(
 
 
 def _without_progress(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
-    """Return the conditions without task counts and phase, which other secrets' rollouts change."""
+    """Return services' conditions without their task counts and rollout phase, for comparing.
+
+    The rollout of another secret changes those two fields as well, so they must not count.
+    """
     return [replace(service, tasks=None, phase=None) for service in services]
 
 
@@ -232,7 +250,8 @@ def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
 def _recent_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
     """Yield the times at which the service's tasks stop counting as recently started or failed.
 
-    The rules set no wakeup for these times, but their result may change then.
+    No rule asks for a cycle at these times. The decision about the service may change then, though,
+    so its cached result must expire.
     """
     for task in rollout.observed.tasks:
         for start in (task.created, task.seen):
@@ -270,7 +289,11 @@ def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
 
 
 def _is_vault_state_unsettled(target: SecretTarget) -> bool:
-    """Return whether Vault's answer is in doubt or unusable, or a generation is being replaced."""
+    """Return whether a secret's state in Vault may soon change, so that no result is cached for it.
+
+    That is so if Vault's answer is unusable or needs a second read, or if a credential is being
+    replaced.
+    """
     if target.hold or target.unproven or target.urgent:
         return True
     valid = [

@@ -37,7 +37,7 @@ def advice_steps_for(
     gates: Iterable[Reason] = (),
     service: str = "",
 ) -> Steps:
-    """Return an operator's steps to fix a cause, followed by the steps to lift the secret's holds.
+    """Return the steps with which an operator fixes a secret's problem, then lifts its holds.
 
     The result is empty if no step helps against the cause.
 
@@ -59,10 +59,10 @@ def advice_steps_for(
 
 
 def join_steps(parts: Iterable[Steps]) -> Steps:
-    """Concatenate the steps for several problems, leaving out repeated lists of steps.
+    """Concatenate the advice for several problems, leaving out repeated lists of steps.
 
-    The first step of each list is marked as a further step, so that it does not read as an
-    alternative.
+    The first step of each list is marked with ``then``. It thus reads as a further thing to do, and
+    not as an alternative to the step before it.
     """
     steps: list[Step] = []
     for first, *rest in filter(None, dict.fromkeys(parts)):
@@ -71,7 +71,10 @@ def join_steps(parts: Iterable[Steps]) -> Steps:
 
 
 def steps_for_unchecked(condition: Condition) -> Steps:
-    """Return the step that makes ``precheck`` check the credential in use; empty if none helps."""
+    """Return the advice for a credential in use that ``precheck``, the test login, is not checking.
+
+    The result is empty if the credential is checked, or if no step helps.
+    """
     step = _STEPS_FOR_UNCHECKED.get(condition.unchecked) if condition.unchecked else None
     return (step,) if step else ()
 
@@ -110,9 +113,10 @@ def _revocation_steps(credential: UnrevokedCredential) -> Steps:
 
 
 def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step]:
-    """Yield the steps that can help this secret, and drop the others.
+    """Yield the advised steps that can help this secret, and drop the others.
 
-    If a dropped step was the first of several alternatives, the next step is marked as the first.
+    A step marked with ``then`` begins a group of alternatives. If it is dropped, the next step that
+    is kept gets the mark.
     """
     follows = False
     for step in steps:

@@ -43,10 +43,14 @@ _Member = TypeVar("_Member", bound=Hashable)
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AdviceFacts:
-    """The facts about a secret that decide which of the standard advice applies to it.
+    """The facts about a secret that decide which advice an operator gets for it.
 
-    They are copied into the secret's ``Condition``, which describes each field. There,
-    ``existing_settings`` is called ``configured``.
+    Attributes:
+        pause: The secret's name if it is paused, empty if all secrets are, and None if none is.
+        held_by: The reasons of the holds on the updates of its failing services.
+        futile_commands: The commands that would be refused, or would change nothing.
+        existing_settings: The settings that it has already. ``Condition``, which gets a copy of
+            all these fields, calls this one ``configured``.
     """
 
     pause: str | None = None
@@ -84,9 +88,10 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
 def rule_specific_steps(
     row: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
-    """Return the advice that comes with a secret's holds, notices and services.
+    """Return the advice that rules have attached to a secret's holds, notices and services.
 
-    Such advice replaces the standard steps for the same reason.
+    Each reason has standard advice for the operator. Where a rule has attached its own, that is
+    shown instead.
     """
     cases = []
     if row.alarm and row.alarm.cause == Reason.UNMAPPED:
@@ -108,7 +113,10 @@ def rule_specific_steps(
 
 
 def _steps_to_lift_holds(row: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
-    """Yield ``((reason, service), steps)`` for each hold on the update of an unhealthy service."""
+    """Yield the advice on how to lift each hold that keeps an unhealthy service from its update.
+
+    Each item is ``((the hold's reason, service name), steps)``.
+    """
     for service, hold in row.holds_on_failing_services():
         if top_ranked(service.findings).reason != Reason.SERVICE_UNHEALTHY:
             continue  # after a verdict the service is rolled back, so its update can wait
@@ -194,7 +202,7 @@ def _is_newest_in_use(
 
 
 def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
-    """Yield the forms of ``approve`` that would find no version to approve."""
+    """Yield each of ``approve``, with or without a flag, that would find no version to approve."""
     plain = Approval(version=0, created="", at="", why="", by="")
     forms = {
         Command("approve"): plain,

@@ -28,7 +28,11 @@ from bridge.model.vault.view import NOT_QUERIED
 
 
 def root_cause_of(row: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
-    """Return the root cause of a secret's status; None if the shown reason is itself the root."""
+    """Return the reason that lies behind the one in a secret's status; None if there is no other.
+
+    For example, the status shows that a credential will soon expire, and the root cause is the
+    pause that holds its replacement.
+    """
     shown = findings.shown
     if shown.reason == Reason.UP_TO_DATE:
         return None
@@ -56,7 +60,11 @@ def _candidate_causes(
 
 
 def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -> str:
-    """Add the causes to a status message: stale deploys, dead credentials, an unmanaged alias."""
+    """Return a status message with the problems added that may have caused it.
+
+    These are stale deploys, credentials that no longer work, and a Docker secret that has the
+    alias's name but is not managed by the bridge.
+    """
     parts = [notice.message for notice in _stale_deploys_being_repaired(row, shown)]
     if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
         parts += _dead_credential_messages(row)
@@ -67,7 +75,10 @@ def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -
 
 
 def _dead_credential_messages(row: StatusRow) -> Iterator[str]:
-    """Yield a message for each invalid credential that a service has, or is recovering from."""
+    """Yield a message for each credential that no longer works and still affects a service.
+
+    The service either has the credential, or lacks tasks while it is updated to the replacement.
+    """
     dead = {v.id: v for service in row.services if (v := service.dead_credential)}
     for version in dead.values():
         fate = "was revoked, or has expired"
@@ -79,9 +90,11 @@ def _dead_credential_messages(row: StatusRow) -> Iterator[str]:
 
 
 def _unmanaged_alias_notice(row: StatusRow, shown: StatusFinding) -> Hold | None:
-    """Return the secret's ``AliasUnmanaged`` notice, if a deploy may have caused the finding.
+    """Return the notice that a secret's alias is a Docker secret which the bridge does not manage.
 
-    Deploys that name an unmanaged alias give services a value that the bridge does not have.
+    Deploys that name such an alias give services a value that the bridge does not have. The result
+    is None if there is no such notice, or if ``shown``, the finding in the status, is not about a
+    deploy.
     """
     if shown.reason.family != ReasonFamily.DEPLOY:
         return None
@@ -138,8 +151,9 @@ def _first_expiry_alarm(row: StatusRow) -> Hold | None:
 def _why_revocation_fails(row: StatusRow, shown: StatusFinding) -> Reason | None:
     """Return the cause to report for a failed revocation; None if there is none to report.
 
-    The cause is reported if the status shows that failure, or a reason that needs no operator. An
-    intended hold, such as a pause, therefore cannot hide the failure.
+    ``shown`` is the finding in the secret's status. The cause is reported if that finding is the
+    failed revocation, or one that needs no operator. An intended hold, such as a pause, therefore
+    cannot hide the failure.
     """
     if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NO_ALERT_REASONS:
         return None
@@ -172,7 +186,10 @@ def expiry_to_show(row: StatusRow, context: Context) -> float | None:
 
 
 def _obstacle_to_new_value(row: StatusRow, context: Context) -> Hold | None:
-    """Return the lasting hold on mirroring or issuing the next version; None if there is none."""
+    """Return the hold that keeps a secret's next version from being mirrored or issued.
+
+    The result is None if there is no such hold, if it lifts by itself, or if Vault was not asked.
+    """
     target = row.target
     if target is None or target.hold is None or target.hold.waits:
         return None

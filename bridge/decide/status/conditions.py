@@ -128,7 +128,11 @@ def _needs_no_advice(row: StatusRow, reason: Reason, services: Iterable[ServiceC
 def last_change_at(
     services: Iterable[ServiceCondition], versions: Iterable[SecretVersion]
 ) -> float | None:
-    """Return when a version was last mirrored or marked, or a rollout last began or ended."""
+    """Return the time of a secret's latest change; None if none is known.
+
+    A change is the creation of a version, a label that records its state, or the start or end of a
+    rollout.
+    """
     changes = [service.changed for service in services if service.changed is not None]
     changes += [VersionHistory(version).changed_at for version in versions]
     return max(changes, default=None)
@@ -137,10 +141,10 @@ def last_change_at(
 def _version_numbers(
     versions: Sequence[SecretVersion], target: SecretTarget | None
 ) -> tuple[int, ...]:
-    """Return the version numbers, the oldest first.
+    """Return the numbers of a secret's versions, the oldest first.
 
-    With a ``target``, ``versions`` is ordered newest first. Without one it is unordered, so the
-    numbers are sorted.
+    For a configured secret, ``versions`` must be ordered newest first. A secret that has left the
+    configuration has no ``target``. Its versions come in any order, so their numbers are sorted.
     """
     numbers = [version.identity.version for version in reversed(versions)]
     return tuple(dict.fromkeys(numbers) if target else sorted(numbers))
@@ -211,7 +215,7 @@ def _running_name(
 
 
 def _rotation_name(target: SecretTarget, instance: str) -> str:
-    """Return the name of the rotation to the newest version; empty if none is known."""
+    """Return the name that identifies the rotation to a secret's newest version, or else ``""``."""
     identity = _newest_identity(target)
     if identity is None:
         return ""

@@ -101,7 +101,11 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
 def _with_extra_findings(
     service: ServiceOfSecret, refusal: RefusedWrite | None, later: Sequence[StatusFinding]
 ) -> ServiceOfSecret:
-    """Return the service with ``later`` added to its findings, and any refusal of its update."""
+    """Return the service with the findings in ``later`` added to its own.
+
+    If a server refuses the update that is due for this service, a finding for ``refusal`` is added
+    too.
+    """
     added = list(later)
     if refusal and service.name in refusal.services:
         update = top_ranked(service.findings)
@@ -117,7 +121,10 @@ def _with_extra_findings(
 
 
 def _service_findings(row: StatusRow) -> Iterator[StatusFinding]:
-    """Yield the top finding of each service that is not ``Synced``, ranked for the secret."""
+    """Yield the highest finding of each service that is not ``Synced``, as a finding on the secret.
+
+    Each gets a new rank, with which it competes for the secret's status.
+    """
     if row.target is None:
         return  # the services' findings would only repeat why no such secret is configured
     hold = row.target.hold

@@ -82,9 +82,10 @@ def hand_made_uses(
 def _still_used_hand_made(
     hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
 ) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
-    """Yield ``((secret name, service id), hand-made secret)`` for each use that no rollout handles.
+    """Yield the hand-made Docker secrets that services use and that no rollout will replace.
 
-    Docker secrets that are being adopted are left out.
+    Each item is ``((secret name, service id), hand-made secret)``. Left out are Docker secrets that
+    are being adopted, and those for which a rollout already reports why it cannot replace them.
     """
     for each in hand_made:
         if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
@@ -97,7 +98,7 @@ def _still_used_hand_made(
 def _is_handled_by_rollout(
     hand_made: HandMadeSecret, service: Service, instance: str, swarm: SwarmView
 ) -> bool:
-    """Return whether a rollout replaces the Docker secret, or reports why it cannot."""
+    """Return whether a rollout replaces a service's hand-made secret, or reports why it cannot."""
     entry, secret_id = hand_made.entry, hand_made.docker_secret.id
     if entry is None:
         return False

@@ -29,9 +29,10 @@ def is_broken_until_updated(rollout: ServiceRollout, secret: str) -> bool:
 
 
 def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | None:
-    """Return the invalid credential that a service has, or is recovering from; None if none.
+    """Return the credential that no longer works and still affects a service; None if none does.
 
-    A service is recovering if its rollout replaces an invalid credential, and it still lacks tasks.
+    Either the service still has that credential, or it is being updated to the replacement and
+    still lacks tasks.
     """
     binding = rollout.bindings[secret]
     if binding.current is None or binding.current.leased is None:

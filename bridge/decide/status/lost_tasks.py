@@ -24,7 +24,7 @@ _SHORT_ID_LENGTH = 12
 def outdated_tasks_on_down_nodes(
     secret: str, service_names: Iterable[str], context: Context
 ) -> list[Task]:
-    """Return the tasks on lost nodes that may have a former version of a secret."""
+    """Return the tasks on nodes that are down which may still run a former version of a secret."""
     swarm = context.swarm
     if not swarm.lost_tasks:
         return []

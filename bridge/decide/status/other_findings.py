@@ -31,11 +31,12 @@ def non_rollout_findings(
     leases: Decision,
     aliases: Decision,
 ) -> Iterator[StatusFinding]:
-    """Yield the findings on leases and aliases, and the warnings.
+    """Yield the status findings that come from leases, aliases and warnings, and not from rollouts.
 
     Args:
-        decision: The merged results of all steps of the cycle, including ``leases`` and
-            ``aliases``.
+        decision: Everything that this cycle has decided, including ``leases`` and ``aliases``.
+        leases: The part of the decision that renews and revokes credentials.
+        aliases: The part of the decision that switches aliases.
     """
     for hold in leases.holds:
         # Skip unconfigured secrets: they get an expiry alarm if a service is in danger.
@@ -72,7 +73,10 @@ def _warnings(
 
 
 def name_clash_notices(names: Iterable[str], context: Context) -> dict[str, Hold]:
-    """Return the holds of tree paths whose name clashes with an existing secret, by name."""
+    """Return a hold for each secret in ``names`` whose name a path in a tree would get too.
+
+    The result is keyed by the secret's name.
+    """
     secrets = set(names)
     return {
         hold.secret: hold for hold in context.unmet if hold.secret in secrets and not hold.service

@@ -14,7 +14,7 @@ _Reported = TypeVar("_Reported", Condition, ServiceCondition, Hold, StatusFindin
 
 
 def with_plain_message(reported: _Reported) -> _Reported:
-    """Return a condition, hold or finding with Docker's phrases replaced by plain words."""
+    """Return a condition, hold or finding whose message has Docker's errors in plain words."""
     if not reported.message:
         return reported
     return replace(reported, message=translate_engine_phrases(reported.message))

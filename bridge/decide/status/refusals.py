@@ -31,7 +31,10 @@ TRANSIENT_FAILURES_TO_STORE = 4
 def refusals_to_store(
     names: frozenset[str], chains: Iterable[Chain], context: Context, holds: Iterable[Hold] = ()
 ) -> Mapping[str, RefusedWrite]:
-    """Return the servers' refusals by secret name, each with the time of its first occurrence.
+    """Return the writes that Vault or Docker keeps refusing, by secret name, for the state config.
+
+    The leader stores them there so that `status` can show them. Each has the time at which it was
+    first refused.
 
     Args:
         names: Names of the configured secrets.
@@ -78,7 +81,12 @@ def _secrets_acted_on(chains: Iterable[Chain]) -> set[str]:
 def _unreported_backoffs(
     memory: Memory, unrevoked: Iterable[Hold], chains: Iterable[Chain]
 ) -> dict[str, Backoff]:
-    """Return the backoffs by action key, except for revocations that ``unrevoked`` reports."""
+    """Return the backoffs of failed actions, without those of revocations that a hold reports.
+
+    Args:
+        unrevoked: The holds that report failed revocations.
+        chains: This cycle's actions, among which those revocations are looked up.
+    """
     version_ids = {hold.version_id for hold in unrevoked}
     backoffs = dict(memory.backoffs)
     for chain in chains:
@@ -91,7 +99,11 @@ def _unreported_backoffs(
 def _refusals_from_backoffs(
     backoffs: Mapping[str, Backoff], names: frozenset[str]
 ) -> dict[str, RefusedWrite]:
-    """Return an undated refusal for each secret in ``names`` whose action has a lasting error."""
+    """Return a record of the refused write for each secret in ``names`` whose action keeps failing.
+
+    A transient error counts only after ``TRANSIENT_FAILURES_TO_STORE`` tries. The records have no
+    time yet; the caller adds it.
+    """
     by_name: dict[str, RefusedWrite] = {}
     for key, backoff in backoffs.items():
         if backoff.passes and backoff.tries < TRANSIENT_FAILURES_TO_STORE:
@@ -126,15 +138,16 @@ def stored_revocation_holds(holds: Iterable[Hold], swarm: SwarmView) -> Iterator
 
 
 def refusal_hold(name: str, refusal: RefusedWrite) -> Hold:
-    """Return the hold that reports a secret's stored refusal."""
+    """Return a hold saying that Vault or Docker keeps refusing a write for the secret ``name``."""
     service = refusal.services[0] if refusal.services else ""
     return Hold(secret=name, reason=refusal.reason, message=refusal.text, service=service)
 
 
 def refusal_blocking_next_version(name: str, swarm: SwarmView) -> RefusedWrite | None:
-    """Return the refused write that the leader has stored for a secret; None if there is none.
+    """Return the write for a secret that a server keeps refusing, as the leader has recorded it.
 
-    A failed revocation does not count, because it does not delay the next version.
+    The result is None if there is none. A failed revocation does not count, because it does not
+    delay the next version.
     """
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None

@@ -83,7 +83,10 @@ def _version_name(
 def _hidden_failure(
     service_row: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
 ) -> ServiceFailure | None:
-    """Return the failure of a service whose status shows an update or a hold instead; else None."""
+    """Return the failure of a service whose status shows something else, such as an update.
+
+    The result is None if the service has not failed, or if its status is ``Degraded`` anyway.
+    """
     if shown.state == State.DEGRADED:
         return None
     if status and shown.secret in status.failures:

@@ -86,7 +86,10 @@ class StatusRow:
         return [hold for hold in self.holds if not hold.waits]
 
     def holds_on_failing_services(self) -> list[tuple[ServiceOfSecret, Hold]]:
-        """Return ``(service, hold)`` for each lasting hold on a failing service's update."""
+        """Return ``(service, hold)`` for each hold that keeps a failing service from its update.
+
+        Holds that lift by themselves are left out.
+        """
         holds = [hold for hold in self.lasting_holds() if withholds_update(hold)]
         if not holds:
             return []
@@ -96,7 +99,7 @@ class StatusRow:
         return [(failing[hold.service], hold) for hold in holds if hold.service in failing]
 
     def has_service_with_lost_credential(self) -> bool:
-        """Return whether a service has a dead credential, or is not yet up on its replacement."""
+        """Return whether a service has a lost credential, or its replacement is under way."""
         if has_lost_credential(self.deadlines):
             return True
         for service in self.services:
@@ -116,9 +119,12 @@ class StatusRow:
 def services_of_secret(
     target: SecretTarget, rollouts: Iterable[ServiceRollout], without: Iterable[ServiceOfSecret]
 ) -> list[ServiceOfSecret]:
-    """Return the services of a secret: those in ``rollouts``, then the others in ``without``.
+    """Return the services to list in a secret's status, each once and with its findings.
 
-    ``without`` has the services that should get the secret but cannot; see ``unserved_services``.
+    Args:
+        rollouts: The rollouts of the services that have the secret or will get it.
+        without: The services that should get the secret but cannot, for example because they do
+            not exist. They are listed last.
     """
     secret = target.secret
     origins = {mapping.service: mapping.asked_by for mapping in secret.services}
@@ -149,7 +155,11 @@ def services_of_secret(
 def unserved_services(
     holds: Iterable[Hold], context: Context
 ) -> Mapping[str, Sequence[ServiceOfSecret]]:
-    """Return the services that are missing, or whose label cannot be satisfied, by secret name."""
+    """Return the services that should get a secret but cannot, by secret name.
+
+    Either the configuration lists a service that does not exist, or a service's label asks for a
+    secret that the bridge cannot supply.
+    """
     unserved = [(hold, AskedBy.FILE) for hold in holds if hold.reason == Reason.SERVICE_MISSING]
     unserved += [(hold, AskedBy.LABEL) for hold in context.unmet if hold.service]
     by_secret: dict[str, list[ServiceOfSecret]] = {}
@@ -162,7 +172,7 @@ def unserved_services(
 def with_hand_made_services(
     services: Sequence[ServiceOfSecret], reports: Iterable[Hold]
 ) -> Sequence[ServiceOfSecret]:
-    """Return the given services, plus those that have the secret only as a hand-made one.
+    """Return ``services``, plus those that have the secret only as a hand-made Docker secret.
 
     Args:
         reports: The secret's holds and notices.

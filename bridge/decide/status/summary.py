@@ -53,7 +53,7 @@ def assemble_plan(
     generations: Generations | None = None,
     deadlines: Sequence[CredentialDeadline] = (),
 ) -> Plan:
-    """Return the plan: the results of all steps, and each secret's condition."""
+    """Combine all parts of a cycle's decision into its plan, with a condition for each secret."""
     if generations is None:
         generations = generations_by_name(context)
     wanted = decision.chains
@@ -126,7 +126,11 @@ def _status_rows(
     deadlines: Sequence[CredentialDeadline],
     ages: Mapping[str, MaxAgeDeadline],
 ) -> Iterator[StatusRow]:
-    """Yield the rows of configured secrets, then of unconfigured ones, then of unresolved names."""
+    """Yield the inputs for each row of the status.
+
+    The configured secrets come first, then those that have left the configuration. Last come the
+    names that a tree or a service's label asks for, but for which there is no secret.
+    """
     target_by_name = {target.secret.name: target for target in targets}
     unmet: dict[str, Hold] = {}
     for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
@@ -166,10 +170,11 @@ def _status_rows(
 
 
 def _stored_holds(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
-    """Yield holds for a secret's stored refusal and for its pause.
+    """Yield the holds that a secret gets from the state config: a refused write, and a pause.
 
-    The refusal is reported only if the secret has no lasting hold. The pause is reported only if no
-    step has reported it, and the secret is ``Degraded`` or its version is set aside.
+    A write that a server keeps refusing is reported only if all other holds of the secret lift by
+    themselves. The pause is reported only if no hold names it yet, and the secret is ``Degraded``
+    or its version is set aside.
     """
     if findings.refusal and not row.lasting_holds():
         yield findings.refusal
@@ -183,7 +188,7 @@ def _stored_holds(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
 
 
 def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
-    """Yield a hold on all secrets if the state config is lost, or evidence cannot be written."""
+    """Yield a hold on all secrets if the state config is gone, or audit evidence is unwritable."""
     if context.has_lost_state:
         yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE)
     audit = context.swarm.audit
@@ -211,7 +216,7 @@ def _next_wakeup(
 
 
 def _unconfirmed_generation_ids(generations: Generations) -> frozenset[str]:
-    """Return the ids of the generations that are not known to work, for all types of source."""
+    """Return the ids of the credentials and certificates that are not known to work at present."""
     unconfirmed = set()
     for generation in (g for of_secret in generations.values() for g in of_secret):
         version = generation.mirror

@@ -18,7 +18,7 @@ from bridge.model.swarm.view import SwarmView
 
 
 def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]:
-    """Yield the valid generations in use whose secret has a ``precheck``."""
+    """Yield the valid credentials in use whose secret asks for a test login (``precheck``)."""
     for secret in desired.secrets:
         if secret.precheck is None:
             continue
@@ -34,7 +34,10 @@ def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[Secr
 
 
 def with_unchecked_causes(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
-    """Return the plan with each ``Condition.unchecked`` set from ``causes``, by secret name."""
+    """Return the plan with each secret's condition saying why its credential gets no test login.
+
+    ``causes`` has that cause by secret name, for the secrets that ``precheck`` is not checking.
+    """
     if not causes:
         return plan
     conditions = (replace(c, unchecked=causes.get(c.name)) for c in plan.conditions)
@@ -44,9 +47,11 @@ def with_unchecked_causes(plan: Plan, causes: Mapping[str, UncheckedCause]) -> P
 def with_leaders_precheck_state(
     plan: Plan, holder: LeaderLeaseHolder | None, desired: Desired, swarm: SwarmView, now: float
 ) -> Plan:
-    """Return a command's plan with the secrets marked that the leader reports as unchecked.
+    """Return the plan with the secrets marked whose credential gets no test login (``precheck``).
 
-    If no bridge leads, every secret with a credential for ``precheck`` to check is marked.
+    Only the leader knows which those are, so a command takes them from the leader's lease,
+    ``holder``. If no bridge leads, nothing is checked, so every secret with a credential to check
+    is marked.
     """
     if holder and holder.leads(now):
         return with_unchecked_causes(plan, holder.unchecked)
