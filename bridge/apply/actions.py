@@ -178,7 +178,7 @@ class Applier:
         )
 
     def update_label_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
-        """Update the backup copies of versions' labels. Call this before ``apply`` for the view.
+        """Update the copies of versions' labels. Call this before ``apply`` for the view.
 
         The copies follow from the swarm alone and change no service, so no plan lists these writes.
         Only a failed write is reported.
@@ -254,7 +254,7 @@ class Applier:
                 return
 
     def _has_time_to_mirror(self) -> bool:
-        """Return whether this cycle may still mirror a version, or has used up its time for that.
+        """Return whether this cycle has time left to mirror a version.
 
         The time starts when the cycle first calls this method.
         """

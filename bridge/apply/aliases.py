@@ -89,7 +89,7 @@ class AliasSwitcher:
 
     Args:
         whole: Opens a block that gets a grace period to finish when the bridge is stopped.
-        copies: Supplies the labels for a new alias: backups of versions' labels, and the labels
+        copies: Supplies the labels for a new alias: copies of versions' labels, and the labels
             that other tools had put on the former alias.
     """
 

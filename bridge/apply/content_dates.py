@@ -58,7 +58,7 @@ def content_dates_of(
 
 
 def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) -> bool:
-    """Return whether a new version changes nothing: every file repeats an earlier value.
+    """Return whether every file of a new version repeats the value of some earlier version.
 
     ``dates`` must also say that the version does not count as a rotation.
     """

@@ -1,4 +1,4 @@
-"""Writes backup copies of versions' labels, and lets actions use them once a version is removed.
+"""Writes copies of versions' labels, and lets actions use them once a version is removed.
 
 Say that a clean-up removes `db_v1` because no spec names it, while its lease must still be revoked.
 `db_v2` has a copy of the labels of `db_v1`, so actions read and write that copy instead. A Docker
@@ -43,9 +43,9 @@ Json = dict[str, Any]
 
 
 class SwarmWithLabelCopies(SwarmWrapper):
-    """A Swarm client that falls back on a backup of a version's labels if the version is removed.
+    """A Swarm client that falls back on a copy of a version's labels if the version is removed.
 
-    The backups, called copies, are labels on other Docker secrets or on the state config.
+    The copies are labels on other Docker secrets or on the state config.
     """
 
     def __init__(self, swarm: WritableSwarm, instance: str) -> None:
@@ -59,7 +59,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
     # --- keeping the copies up to date -----------------------------------------------------------
 
     def plan_copy_updates(self, view: SwarmView) -> list[Annotate | NoteState]:
-        """Return the writes that bring the backup copies of versions' labels up to date.
+        """Return the writes that bring the copies of versions' labels up to date.
 
         This also stores ``view``, which the other methods use while the next plan is carried out.
         """
@@ -103,7 +103,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
             )
 
     def _state_config_updates(self) -> Iterator[NoteState]:
-        """Yield the write, if one is due, that updates the state config's backups of labels."""
+        """Yield the write, if one is due, that updates the state config's copies of labels."""
         present = labels_held_for_others(self._view.copies)
         wanted: dict[str, str] = {}
         for name, holders in self._copy_holders.items():
@@ -117,7 +117,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
             yield NoteState("", put, drop, Reason.SUPERSEDED, why)
 
     def apply_copy_update(self, note: Annotate | NoteState) -> Outcome:
-        """Write backup copies of labels, unless they have changed since the write was planned."""
+        """Write copies of labels, unless they have changed since the write was planned."""
         if isinstance(note, NoteState):
             is_written = update_existing_state(self._swarm, self._instance, note.put, note.drop)
             return Outcome(note, Result.DONE if is_written else Result.MOVED)
@@ -136,10 +136,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
     # --- labels for a new alias ------------------------------------------------------------------
 
     def copies_for_alias(self, version: SecretVersion) -> dict[str, str]:
-        """Return the backups of versions' labels that a new alias of ``version`` must carry.
+        """Return the copies of versions' labels that a new alias of ``version`` must carry.
 
         The alias gets them when it is created. A deploy may follow at once, after which the alias
-        is the only Docker secret in use, and so the only one that is safe from a clean-up.
+        is the secret's only Docker secret in a spec, and so the only one safe from a clean-up.
         """
         holders = self._copy_holders.get(version.secret)
         return holders.copies | holders.copy_of(version) if holders else {}
@@ -171,7 +171,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
     # --- calls that may concern a removed version ------------------------------------------------
 
     def secret(self, secret_id: str) -> Json:
-        """Inspect a Docker secret; for a removed version, answer from the backup of its labels.
+        """Inspect a Docker secret; for a removed version, answer from the copy of its labels.
 
         Raises ``NotFound``.
         """
@@ -185,7 +185,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
     def set_secret_labels(
         self, secret_id: str, index: int, name: str, labels: Mapping[str, str]
     ) -> None:
-        """Replace all labels of a Docker secret; for a removed version, rewrite their backups."""
+        """Replace all labels of a Docker secret; for a removed version, rewrite their copies."""
         if not self._is_removed(secret_id):
             self._swarm.set_secret_labels(secret_id, index, name, labels)
             return
@@ -203,9 +203,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
             raise NotFound(f"no copy of {name} is left")
 
     def remove_secret(self, secret_id: str) -> None:
-        """Remove the backups of a Docker secret's labels, and then the Docker secret.
+        """Remove the copies of a Docker secret's labels, and then the Docker secret.
 
-        If a backup were left, the next read of the swarm would show the version again.
+        If a copy were left, the next read of the swarm would show the version again.
         """
         version = self._view.version_by_id.get(secret_id)
         holders = self._copy_holders.get(version.secret) if version else None
@@ -245,7 +245,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
         return copy
 
     def _is_in_state_config(self, secret_id: str) -> bool:
-        """Return whether the state config has, or is due to get, a backup of a version's labels."""
+        """Return whether the state config has, or is due to get, a copy of a version's labels."""
         version = self._view.version_by_id.get(secret_id)
         holders = self._copy_holders.get(version.secret) if version else None
         if holders is None:
@@ -256,10 +256,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
         )
 
     def _copy_holder_ids(self, secret: str, label: str) -> list[str]:
-        """Return the ids of the Docker secrets on which the backup label ``label`` is kept.
+        """Return the ids of the Docker secrets that have ``label``, or are chosen to hold copies.
 
-        These are the secret's Docker secrets that are chosen to carry backups, and any other that
-        has this label already.
+        Only the existing Docker secrets of ``secret`` count.
         """
         holders = self._copy_holders.get(secret)
         if holders is None:

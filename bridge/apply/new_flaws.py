@@ -62,7 +62,7 @@ def _is_new_flaw(
     """Return whether a sign of damage in a new version was absent from the earlier ``predecessor``.
 
     ``fields`` has the new version's KV fields. ``former`` has those of the earlier version, or is
-    None if Vault cannot supply them.
+    None if Vault cannot supply them. The caller has ruled out that the file's bytes are unchanged.
     """
     if flaw.field is None:
         return True

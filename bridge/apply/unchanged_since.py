@@ -29,8 +29,9 @@ def content_unchanged_since(
 ) -> ContentOrigin | None:
     """Return the Vault version since which a new version's content has been unchanged.
 
-    If version 4 changes the password and version 5 only another field, the result for 5 is version
-    4. It is None for a secret's first version, and for a version that `resync` creates again.
+    If version 4 changes the password, and version 5 only a field that the secret does not use, the
+    result for 5 is version 4. It is None for a secret's first version, and for a version that
+    `resync` creates again.
 
     Args:
         identical_id: Id of the newest earlier Docker secret with identical bytes.

@@ -55,7 +55,7 @@ class Context:
 
     @property
     def has_lost_state(self) -> bool:
-        """Whether the state config is missing, although this instance has run before."""
+        """Whether the state config is missing, although versions of this instance exist."""
         return self.swarm.has_lost_state(self.instance)
 
     @cached_property

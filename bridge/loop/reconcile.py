@@ -368,11 +368,11 @@ class Reconciler:
         return CycleResult(world, plan, outcomes)
 
     def _back_up_new_labels(self, outcomes: Iterable[Outcome]) -> None:
-        """Back up versions' labels at once if a credential was issued or a version set aside.
+        """Copy versions' labels at once if a credential was issued or a version set aside.
 
-        The backups are labels on other Docker secrets, and each cycle updates them. But the next
+        The copies are labels on other Docker secrets, and each cycle updates them. But the next
         cycle may come much later. If no service uses the version, a clean-up could remove its
-        Docker secret before then, and only a backup could restore the labels.
+        Docker secret before then, and only a copy could restore the labels.
         """
         if any(map(_has_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
@@ -392,7 +392,7 @@ class Reconciler:
         )
 
     def _distrust_cache_if_unanswered(self) -> None:
-        """Make the next cycle read the whole swarm if the latest call to Docker got no answer.
+        """Make the next read cover the whole swarm if the latest call to Docker got no answer.
 
         A read of only the changed objects may send no request at all, and would hide the outage.
         """

@@ -549,7 +549,10 @@ def _waiting_conditions(
 
 
 def is_shown_as_change(action: Action) -> bool:
-    """Return whether `plan` lists an action as a change; it omits label writes and renewals."""
+    """Return whether `plan` lists an action as a change; it omits label writes and renewals.
+
+    The result is False for the switch of an alias too, although `plan` lists that as a creation.
+    """
     if isinstance(action, TendGeneration):
         return action.step in _REVOCATION_STEPS
     return isinstance(action, CreateSecret | MintGeneration | RollService | RemoveSecret)

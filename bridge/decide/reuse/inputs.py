@@ -89,7 +89,7 @@ def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
 def changed_input_keys(before: Context, after: Context) -> Iterator[Key]:
     """Yield a key for each secret, path or swarm object whose inputs differ between two decisions.
 
-    Such inputs are a secret's pause, Vault's answer for a path, or an entry in the memory. A key is
+    Examples are a secret's pause, Vault's answer for a path, and an entry in the memory. A key is
     the id or name by which the object's group is found.
     """
     yield from _changed_in_swarm(before.swarm, after.swarm)

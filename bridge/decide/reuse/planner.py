@@ -181,7 +181,7 @@ class IncrementalPlanner:
         """Return the group plus, for each shared secret, one other service with a running task.
 
         A secret is shared if services outside the group use it too. The group's own services may
-        have no running task. Decided with them alone, the secret would get another result than with
+        have no running task. Decided with them alone, the secret could get another result than with
         all its services.
         """
         own = group.services

@@ -289,7 +289,7 @@ def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
 
 
 def _is_vault_state_unsettled(target: SecretTarget) -> bool:
-    """Return whether a secret's state in Vault may soon change, so that no result is cached for it.
+    """Return whether a secret's state in Vault may soon change, so that its result is not reused.
 
     That is so if Vault's answer is unusable or needs a second read, or if a credential is being
     replaced.

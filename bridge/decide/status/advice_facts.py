@@ -46,7 +46,7 @@ class AdviceFacts:
     """The facts about a secret that decide which advice an operator gets for it.
 
     Attributes:
-        pause: The secret's name if it is paused, empty if all secrets are, and None if none is.
+        pause: Empty if all secrets are paused, else the secret's name if it is paused, else None.
         held_by: The reasons of the holds on the updates of its failing services.
         futile_commands: The commands that would be refused, or would change nothing.
         existing_settings: The settings that it has already. ``Condition``, which gets a copy of
@@ -202,7 +202,7 @@ def _is_newest_in_use(
 
 
 def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
-    """Yield each of ``approve``, with or without a flag, that would find no version to approve."""
+    """Yield each form of ``approve``, plain or with a flag, that would find nothing to approve."""
     plain = Approval(version=0, created="", at="", why="", by="")
     forms = {
         Command("approve"): plain,

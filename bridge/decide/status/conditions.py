@@ -130,8 +130,8 @@ def last_change_at(
 ) -> float | None:
     """Return the time of a secret's latest change; None if none is known.
 
-    A change is the creation of a version, a label that records its state, or the start or end of a
-    rollout.
+    It counts as a change when a version is created, marked good or set aside, and when a rollout
+    starts or ends.
     """
     changes = [service.changed for service in services if service.changed is not None]
     changes += [VersionHistory(version).changed_at for version in versions]

@@ -99,7 +99,7 @@ class StatusRow:
         return [(failing[hold.service], hold) for hold in holds if hold.service in failing]
 
     def has_service_with_lost_credential(self) -> bool:
-        """Return whether a service has a lost credential, or its replacement is under way."""
+        """Return whether a service has a lost credential, or is still being moved off one."""
         if has_lost_credential(self.deadlines):
             return True
         for service in self.services:

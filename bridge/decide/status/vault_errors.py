@@ -28,7 +28,7 @@ MAX_PUBLISHED_TEXT_LENGTH = 400
 def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -> VaultErrors:
     """Return why each secret cannot use its version in Vault, for the leader to publish.
 
-    Commands have no Vault login, and read these errors from the leader's heartbeat, whose size is
+    Commands that do not ask Vault read these errors from the leader's heartbeat, whose size is
     limited. If there is room, it also gets the names that a tree or a service's label asks for, but
     for which there is no secret. A single error stands for all secrets if Vault as a whole is
     unreachable, or if there are too many errors.
