@@ -37,7 +37,7 @@ class ReasonFamily(Enum):
 
 
 class Owner(Enum):
-    """The people who act on a reason. Each has a section in the reference page."""
+    """The people who must act on a reason. Each group has a section in the reference of reasons."""
 
     WRITER = "Whoever writes the secret"
     VAULT = "Vault or database administrator"
@@ -66,7 +66,7 @@ _PROGRESS = ReasonFamily.OTHER, Owner.NOBODY, Alert.YES, EffectOfExpiry.STAYS
 
 
 class Reason(StrEnum):
-    """The reason for an action, a hold or a condition, with the traits that modules share."""
+    """The reason for an action, a hold or a condition, with attributes that say how to treat it."""
 
     family: ReasonFamily
     owner: Owner
@@ -74,7 +74,7 @@ class Reason(StrEnum):
     expiry: EffectOfExpiry
 
     def __new__(cls, value: str, *traits: Enum) -> Self:
-        """Create a member. A missing or misplaced trait fails at import."""
+        """Create a member. A missing or misplaced attribute raises an error at import."""
         if tuple(map(type, traits)) != (ReasonFamily, Owner, Alert, EffectOfExpiry):
             raise TypeError(f"{value} needs a ReasonFamily, Owner, Alert and EffectOfExpiry")
         reason = str.__new__(cls, value)

@@ -9,7 +9,7 @@ from bridge.model.advice.step import SERVICE, Command, Setting, Shell, Step, Und
 
 
 def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -> str:
-    """Return steps as sentences, without the last full stop.
+    """Return the advised steps as sentences for an operator, without the last full stop.
 
     Args:
         name, service: The names of the secret and the affected service, to put into commands.
@@ -18,7 +18,7 @@ def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -
 
 
 def steps_as_paragraph(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
-    """Return the sentences of ``linked_sentences`` as one paragraph, without the last full stop."""
+    """Join the steps into one paragraph, linked by "Then" or "Or", without the last full stop."""
     return ". ".join(linked_sentences(steps, sentence_of))
 
 
@@ -50,7 +50,11 @@ def operator_sentence(step: Step, name: str, service: str) -> str:
 
 
 def step_sentence(step: Step, code: str | None = None, *, suffix: str = "") -> str:
-    """Return a step's text and condition, followed by ``code`` and the step's page in the docs."""
+    """Return an advised step as one sentence.
+
+    The form is "<text><suffix>, if <condition>: `<code>` (<page in the docs>)". Parts that are
+    missing are left out.
+    """
     text = step.text + suffix
     if step.when:
         text += f", if {step.when}"

@@ -10,7 +10,8 @@ from typing import Literal
 class RequestChannel(Enum):
     """How an operator sent a request: from a shell, or by a write to Vault.
 
-    A reply spells the commands that it suggests for the same channel.
+    A reply suggests commands in the form that the operator used: shell commands, or writes to
+    Vault.
     """
 
     SHELL = auto()
@@ -23,11 +24,15 @@ class RequestChannel(Enum):
         return f"`vault-bridge {command} {secret}`" if secret else f"`vault-bridge {command}`"
 
     def resume(self, secret: str, paused: Collection[str]) -> str:
-        """Return the command that resumes a secret, or resumes all secrets if all are paused."""
+        """Return the command that lifts the pause on a secret.
+
+        ``paused`` has the names of the paused secrets. If it has the empty name, all secrets are
+        paused, and the command resumes them all.
+        """
         return self.command("resume", "" if "" in paused else secret)
 
     def flag(self, flag: Literal["all-waves", "outside-windows"]) -> str:
-        """Return a flag in backticks."""
+        """Return a flag in backticks: ``--all-waves`` in a shell, ``all_waves=true`` in Vault."""
         if self is RequestChannel.VAULT:
             return f"`{flag.replace('-', '_')}=true`"
         return f"`--{flag}`"

@@ -32,7 +32,10 @@ class Command:
 
     @property
     def name_with_flag(self) -> str:
-        """The command's name and flag, spelled as in ``Condition.futile_commands``."""
+        """The command's name with its flag, if any, as in ``approve --all-waves``.
+
+        ``Condition.futile_commands`` uses the same spelling.
+        """
         return f"{self.name} --{self.flag}" if self.flag else self.name
 
 
@@ -99,7 +102,8 @@ class Step:
         when: A condition that only the reader can judge. The bridge leaves out the steps that it
             knows to be useless.
         then: Whether this step follows the previous step, or else is an alternative to it.
-        needs: The trait that the source must have; None if the action says enough.
+        needs: A property that the secret's source must have, such as issuing certificates; None if
+            ``action`` already implies which sources the step is for.
         kinds: The only source types that the step applies to; empty if ``needs`` or the action
             decides.
         by: The people who can take the step, unless its action can be taken in Vault.
@@ -137,7 +141,7 @@ Steps = tuple[Step, ...]
 
 @dataclass(frozen=True, slots=True)
 class OwnSteps:
-    """Next steps for one particular case, which replace the usual steps for its reason."""
+    """Advice for one particular hold, notice or service, shown instead of the usual advice."""
 
     reason: Reason
     service: str

@@ -272,7 +272,12 @@ _STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
 
 
 def failed_revocation_steps(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
-    """Return the steps for ``RevocationFailed``, given the arguments that name the lease."""
+    """Return the advice for a credential that the bridge could not revoke (``RevocationFailed``).
+
+    Args:
+        user: The database user to lock.
+        lease: The arguments that name the lease for ``vault lease revoke``.
+    """
     revoke = Shell(("vault", "lease", "revoke", "-sync", *lease))
     return (
         _writer_step(f"lock the user {user} in the database now", needs=SourceTrait.DATABASE_USER),

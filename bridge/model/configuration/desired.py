@@ -132,7 +132,11 @@ class Content:
 
     @property
     def shape(self) -> str:
-        """A stable description of these rules, stored in labels and content verdicts."""
+        """A string that identifies these rendering rules, such as ``raw:password``.
+
+        Labels store it with each version and each refusal of content, so that a later change of the
+        rules is noticed.
+        """
         parts = [self.format.value]
         if self.field is not None:
             parts.append(self.field)
@@ -180,7 +184,7 @@ class FileFields:
 
 
 class AskedBy(StrEnum):
-    """The origin of a mapping: the reason why a service gets a secret."""
+    """Why a service gets a secret: it is listed, asks for it by label, or has it already."""
 
     FILE = "file"
     """The configuration file lists the service."""
@@ -291,12 +295,18 @@ class DesiredSecret:
 
     @property
     def names(self) -> dict[str, str]:
-        """Each file's Docker secret name without ``_vN``, keyed as in ``Content.by_file``."""
+        """Each file's Docker secret name without ``_vN``, by file name.
+
+        A secret without ``files`` has one entry, with the key "".
+        """
         return {file: name_of_file(self.name, file) for file in self.content.by_file}
 
     @property
     def former_names(self) -> dict[str, str]:
-        """The secret's ``adopt_names`` and differently named aliases, each mapped to its file.
+        """The other names that its Docker secrets may have, each mapped to the file that it holds.
+
+        These are the configured ``adopt_names``, and the aliases that are not named like their
+        file's Docker secret.
 
         The file is "" for a name that belongs to the whole secret.
         """
@@ -469,8 +479,8 @@ class Rollout:
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
         """Return the seconds for which tasks with a health check must stay up on a new version.
 
-        That is the bake, or ``unhealthy_after`` if the health check needs longer to fail. A bake
-        below the default is never extended.
+        That is the longer of the bake and ``unhealthy_after``, the seconds that the health check
+        needs to fail. If the user has set the bake below its default, only the bake counts.
         """
         if self.bake < DEFAULT_BAKE:
             return self.bake  # the user chose speed by shortening the bake; `check` warns
@@ -488,7 +498,10 @@ class Rollout:
         return None
 
     def scales_to_zero(self, service: str) -> bool:
-        """Return whether ``on_finished_job`` is ``scale_to_zero``, for a service or in general."""
+        """Return whether a finished job is to be updated and scaled to 0, rather than held.
+
+        The service's own ``on_finished_job`` setting decides, or else the general one.
+        """
         own_setting = self.scale_to_zero_override(service)
         return self.scales_finished_jobs if own_setting is None else own_setting
 

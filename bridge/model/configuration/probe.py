@@ -54,7 +54,7 @@ class Verification:
 
     Attributes:
         service: The service's name.
-        subject: Ids of the Docker secrets being verified, and of the tasks that hold them.
+        subject: What is verified: the ids of the Docker secrets, and of the tasks that hold them.
     """
 
     service: str

@@ -55,13 +55,13 @@ class Custody:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class TransitKey:
-    """A key of Vault's transit engine that signs the evidence.
+    """A key of Vault's transit engine that signs the evidence log for auditors.
 
     Attributes:
         mount: Where the engine is mounted.
         key: Name of the key.
-        every: The number of records after which the chain of evidence is signed.
-        interval: Seconds after which the chain is signed at the latest.
+        every: The number of records after which the log is signed.
+        interval: Seconds after which the log is signed at the latest.
     """
 
     mount: str
@@ -77,7 +77,7 @@ class AuditSettings:
     Attributes:
         file: Path of the evidence file; empty if records go only to the log.
         hold: Whether actions are held while a record cannot be written.
-        transit: The key that signs the chain; None if it is not signed.
+        transit: The key that signs the log; None if it is not signed.
     """
 
     file: str = ""

@@ -131,7 +131,10 @@ def _clock_jump_time(local: datetime, zone: ZoneInfo) -> float | None:
 
 
 def _openings(start: datetime, end: datetime, zone: ZoneInfo) -> list[float]:
-    """Return the moments at which the clock may enter a span of local time, the earliest first."""
+    """Return when the local clock may enter the span from ``start`` to ``end``, earliest first.
+
+    There can be several such moments around a change to or from summer time.
+    """
     first, second = _possible_timestamps(start, zone)
     if first > second:
         moments = [_clock_jump_time(start, zone)]  # the clock skips the start

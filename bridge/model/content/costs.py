@@ -30,7 +30,11 @@ class OverBudget(Exception):
 
 
 def size_of(value: object) -> int:
-    """Return the size of a value, including nested values. Raises ``OverBudget``."""
+    """Return a value's size for a template's budget, including nested values.
+
+    Raises:
+        OverBudget: The value exceeds a limit.
+    """
     size, pending = 0, [value]
     for item in pending:
         if isinstance(item, str | bytes):
@@ -63,7 +67,7 @@ def _checked_bits(count: int) -> int:
 
 
 def _width(value: object) -> int:
-    """Return the length that an argument implies: a number's magnitude, or a string's length."""
+    """Return how long an argument may make a template's output: ``80`` for 80, ``2`` for "ab"."""
     return abs(value) if isinstance(value, int) else len(value) if isinstance(value, Sized) else 0
 
 
@@ -127,7 +131,7 @@ def _padding_cost(_subject: object, /, *args: Any, **kwargs: Any) -> int:
 
 
 def per_item_cost(items: object, /, *_args: Any, **_kwargs: Any) -> int:
-    """Return the cost of a filter that visits each item, or each character of a string."""
+    """Return the cost of a template filter that visits each item, or each character of a string."""
     return checked_size(len(items) * STEP_COST) if isinstance(items, Sized) else 0
 
 
@@ -168,7 +172,7 @@ def _wordwrap_cost(text: str, width: int = 79, *args: Any, **kwargs: Any) -> int
 
 
 def _search_cost(text: object, /, *args: Any, **kwargs: Any) -> int:
-    """Return the cost of comparing each position of a string with the arguments."""
+    """Return a template's cost for searching a string, if every position has to be compared."""
     texts = (
         argument for argument in (*args, *kwargs.values()) if isinstance(argument, str | bytes)
     )

@@ -20,7 +20,10 @@ _LONGEST_NAME = 80
 
 
 class DamageSign(Enum):
-    """A sign of damage. The value completes a sentence about a field or a file."""
+    """A sign that a value was damaged before it reached Vault, such as being only white space.
+
+    Each member's text is the end of a message that begins with the name of a field or file.
+    """
 
     REPLACED = "has U+FFFD in place of bytes that were not UTF-8"
     BLANK = "is only white space, as from an unset variable"
@@ -57,7 +60,7 @@ class Flaw:
 def flaws_of(
     fields: Mapping[str, object], content: Content, files: Mapping[str, Concealed]
 ) -> Iterator[Flaw]:
-    """Yield the flaws of the rendered files, and of the fields that they use."""
+    """Yield the signs of damage, such as an empty value, in a version's files and their fields."""
     signs = {name: sign for name in sorted(fields) if (sign := _damage_sign_in(fields[name]))}
     for file, file_content in content.by_file.items():
         used = fields_used(file_content) if signs else None
@@ -85,7 +88,7 @@ def describe_flaws(flaws: Iterable[Flaw]) -> str:
 
 
 def flaw_warning(flaws: Iterable[Flaw]) -> str | None:
-    """Return a warning about the flaws of a version that is used anyway; None if none is needed.
+    """Return a warning about a version that looks damaged but is used anyway; None if needless.
 
     An empty field is common, and causes no warning.
     """

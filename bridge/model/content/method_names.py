@@ -12,7 +12,10 @@ DICT_METHODS = frozenset(name for name in dir(dict) if not name.startswith("_"))
 
 
 def prefer_fields_to_dict_methods(tree: nodes.Template) -> None:
-    """Rewrite each ``x.values`` that is never called to ``x["values"]``."""
+    """Rewrite a parsed template so that ``x.values`` means the key, not the dict's method.
+
+    ``x.values`` becomes ``x["values"]``, unless it is called.
+    """
     callees: list[nodes.Node] = [call.node for call in tree.find_all(nodes.Call)]
     called_names = {callee.name for callee in callees if isinstance(callee, nodes.Name)}
     for assignment in tree.find_all(nodes.Assign):  # as in {% set get = fields.get %}

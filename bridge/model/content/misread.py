@@ -30,7 +30,9 @@ def field_expression(name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _NameRun:
-    """A run of names, dots, dashes and slashes without a space, such as ``tls-key.pem``.
+    """A text in a template that may be meant as one field name, such as ``tls-key.pem``.
+
+    It consists of names, dots, dashes and slashes, without a space.
 
     Attributes:
         roots: The names in it that jinja2 looks up: ``tls`` and ``key``.

@@ -47,9 +47,9 @@ def render_files(
     """Render the value of each file of a version. Raises like ``render``.
 
     Args:
-        issued: For a credential that Vault issued: the files that the source kind rendered itself,
-            possibly none. Users cannot rewrite such a response, so its non-string fields are
-            converted to text instead of refused.
+        issued: Given only for a credential that Vault issued. It has the files that the code for
+            that type of source has already rendered, and may be empty. Users cannot correct Vault's
+            response, so its non-string fields are converted to text instead of refused.
     """
     values = {}
     for file, file_content in content.by_file.items():

@@ -39,7 +39,7 @@ def _spend(cost: int) -> None:
 
 
 def _paid(value: Any) -> Any:
-    """Charge a value's size to the budget, and return the value.
+    """Subtract a value's size from the running template's budget, and return the value.
 
     A generator is charged for each item as the item is consumed.
     """
@@ -75,10 +75,10 @@ def _searched(value: Any) -> Any:
 def _charge_for_operation(
     name: str, cost: costs.Cost | None, args: Iterable[Any], kwargs: Mapping[str, Any]
 ) -> list[Any]:
-    """Charge an operation's cost to the budget, and return the arguments to call it with.
+    """Subtract an operation's cost from the template's budget; return the arguments to pass.
 
-    The first argument is the operation's subject. For ``join`` and ``sum``, iterators become lists,
-    so that their items can be counted.
+    The first of ``args`` is the value that the filter or method works on. For ``join`` and ``sum``,
+    iterators become lists, so that their items can be counted.
     """
     counts_items = name in {"join", "sum"}
     args = [

@@ -51,7 +51,7 @@ _INCLUDE_NODES = (
 
 
 class _NotPrintable(Exception):
-    """A template prints a value, such as null or a list, that has only a Python representation."""
+    """The error for printing a value, such as null or a list, that only has Python syntax."""
 
 
 def _to_printable(value: object) -> object:

@@ -42,7 +42,8 @@ class EarlierContent:
     Attributes:
         dates: The content dates of the existing versions, by id.
         in_vault: Versions to read from Vault and compare, oldest first.
-        recreated: The dates that ``resync`` keeps, even if the bytes differ.
+        recreated: If the command ``resync`` recreates a version: its content dates, which are kept
+            even if the bytes differ.
         newest_good: The date of the newest content that was good, RFC 3339.
         ageless: The files whose age is ignored.
     """
@@ -67,8 +68,10 @@ class CreateSecret:
             recorded, because its value then stays in use.
         files: The Docker secrets of those versions, by version id and then by file.
         keepable: Ids of the versions whose unchanged files services may keep.
-        kept: The Docker secrets that stand in for files of those versions, each with its file name.
-        preceding: The newest earlier version; None for the first version and for a ``resync`` copy.
+        kept: The older Docker secrets that services have kept in place of those versions' files,
+            each with its file name.
+        preceding: The newest earlier version; None for the first version, and if the command
+            ``resync`` recreates a version.
         unmirrored: The Vault versions between ``preceding`` and this one, newest first.
         predecessors: Earlier versions to compare with. If there are any, the new version is refused
             for a sign of damage that none of them has.
@@ -234,13 +237,14 @@ _EVENT_BY_REASON = {
 class Annotate:
     """Set and remove labels of a Docker secret, leaving its other labels unchanged.
 
-    Labels are the only mutable part of a Docker secret. Reports read ``log_event`` and the
-    properties after it, never ``put`` or ``drop``.
+    Labels are the only mutable part of a Docker secret. Code that reports this action must use its
+    properties, such as ``log_event``, and never parse the labels in ``put`` or ``drop``.
 
     Attributes:
         put: Labels to set.
         drop: Labels to remove.
-        gone: Ids of services that must still be missing when the labels are written.
+        gone: Ids of services that were found to be removed. The labels are written only if these
+            services are still absent.
     """
 
     secret: str
@@ -282,7 +286,7 @@ class Annotate:
 
     @property
     def log_event(self) -> Event:
-        """The event that is logged for this write of labels; ``NOTED`` for bookkeeping."""
+        """The event to log for this change of labels; ``NOTED`` if it is only bookkeeping."""
         if self.reason == Reason.CONVERGED and (GOOD in self.put or UNCONFIRMED in self.drop):
             return Event.GOOD
         return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
@@ -317,7 +321,7 @@ class Annotate:
 
     @property
     def durations(self) -> list[float]:
-        """The duration in seconds of each rollout that this write completes."""
+        """The seconds that each rollout took which these labels mark as finished."""
         records = read_by_name(self.put, ROLL, RollRecord.read).values()
         done = (r for r in records if r.done and parse_seconds(r.at) and not r.skipped)
         return [max(0.0, parse_seconds(r.done) - parse_seconds(r.at)) for r in done]
@@ -384,8 +388,8 @@ class RollService:
 class WakeUpdater:
     """Change a service label, so that the engine resumes a hung update.
 
-    The updater waits for a task on a node that is down. Any write to the service restarts the
-    updater.
+    Swarm's update hangs while it waits for a task on a node that is down. Any write to the service
+    makes Swarm take up the update again.
 
     Attributes:
         template: As for ``RollService``.
@@ -446,8 +450,8 @@ class RemoveSecret:
     """Remove a Docker secret that nothing needs, after a final read of the swarm (I1).
 
     Attributes:
-        prunes: The secret's source, if an old version is pruned. Pruning spares rollback targets.
-            None for ``forget`` and for the removal of a single file.
+        prunes: The secret's source, if the version is removed for being old; a rollback target is
+            then spared. None for the command ``forget``, and for the removal of a single file.
         stray: Whether it is a file that lacks the labels of a version.
         one_file: Whether the other files of its version are kept.
     """
@@ -469,7 +473,7 @@ class RemoveSecret:
 
 @dataclass(frozen=True, slots=True)
 class NoteState:
-    """Set and remove labels of the state config, such as verdicts and the results of requests.
+    """Set and remove labels of the state config, such as refused content and results of requests.
 
     Attributes:
         secret: The name of the affected secret; empty when the config itself is created.
@@ -492,7 +496,7 @@ class NoteState:
 
     @property
     def log_event(self) -> Event:
-        """The log event for this write; ``NOTED`` for bookkeeping."""
+        """The event to log for this change of labels; ``NOTED`` if it is only bookkeeping."""
         return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
 
     transition = log_event  # released name
@@ -514,12 +518,15 @@ Chain = tuple[Action, ...]
 
 
 def issue_backoff_key(secret: str) -> str:
-    """Return the backoff key for issuing a secret's next generation."""
+    """Return the key under which failures to issue a secret's next credential delay the retry."""
     return f"mint {secret}"
 
 
 def action_key(action: Action) -> str:
-    """Return the key of an action's backoff. A retry in a later cycle has the same key."""
+    """Return the key under which an action's failures and retry delay are remembered.
+
+    The same action in a later cycle has the same key.
+    """
     match action:
         case CreateSecret():
             return f"create {action.docker_name}"

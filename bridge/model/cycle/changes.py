@@ -13,7 +13,10 @@ from bridge.model.reasons import Reason
 
 
 class ChangeKind(StrEnum):
-    """The categories that the plan summary counts. ``END`` retires or revokes a credential."""
+    """The kinds of change that the summary of a plan counts.
+
+    ``END`` stands for retiring or revoking a credential.
+    """
 
     CREATE = "create"
     ROLL = "roll"

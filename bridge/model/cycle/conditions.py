@@ -129,7 +129,7 @@ class ServiceCondition:
 
     @property
     def is_rolling(self) -> bool:
-        """Whether the service is ``Rolling``, or crashes while a change waits its turn."""
+        """Whether the service is being updated, or crashes while its update waits for its turn."""
         if self.state == State.ROLLING:
             return True
         if self.reason != Reason.SERVICE_UNHEALTHY:
@@ -185,7 +185,11 @@ class LeaseCondition:
 
     @property
     def ends(self) -> float | None:
-        """The released name of ``lease_ends``, from the details of the status page."""
+        """When the credential expires unless its lease is renewed.
+
+        This is the former name of ``lease_ends``, which the status page's details were released
+        with.
+        """
         return self.lease_ends
 
     @property
@@ -344,6 +348,6 @@ class Condition:
 
     @property
     def running_lease(self) -> LeaseCondition | None:
-        """The lease of the running version, or the newest lease if no task has a version."""
+        """The lease of the oldest generation that tasks run; the newest lease if they run none."""
         by_version = {lease.version: lease for lease in self.leases}
         return by_version.get(self.running_version or max(by_version, default=0))

@@ -49,7 +49,7 @@ def top_ranked(findings: Sequence[StatusFinding]) -> StatusFinding:
 def outranked_findings(
     findings: Sequence[StatusFinding], shown: StatusFinding
 ) -> list[StatusFinding]:
-    """Return the findings that have a message but are not shown, in the order of ``Rank``."""
+    """Return the findings with a message that the status does not show, most important first."""
     if not findings:
         return []  # as for most secrets and services, in each cycle
     others = [finding for finding in findings if finding is not shown and finding.message]

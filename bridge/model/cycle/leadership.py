@@ -74,13 +74,15 @@ class LeaderLeaseHolder:
         host: The name of its machine or container, for display.
         process: Its process identity, by which a bridge on the same kernel can check whether it is
             still running; see ``leader``.
-        configuration: Its ``Desired.digest``.
+        configuration: The fingerprint of its configuration (``Desired.digest``).
         at: When it last renewed the lease, RFC 3339, by its own clock; for display only.
         container: The id of its container; empty outside a container.
-        seen: Its Vault errors, by secret name: why the current version cannot be used.
+        seen: The errors that it has seen in Vault, by secret name. Each says why the secret's
+            current version cannot be used.
         watch_period: Seconds between its polls of each Vault path; 0 if not reported.
         ended: Whether this machine or the swarm shows that it has exited.
-        unchecked: Why its ``precheck`` does not watch a credential in use, by secret name.
+        unchecked: Why it cannot test a credential in use by logging in to the database
+            (``precheck``), by secret name.
     """
 
     id: str
@@ -95,7 +97,7 @@ class LeaderLeaseHolder:
     unchecked: Mapping[str, UncheckedCause] = field(default_factory=dict)
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise this description of the leader for the lease's label ``holder``."""
         raw = {key: getattr(self, key) for key in (*_KEYS, "container", "watch_period")}
         if self.unchecked:
             raw["unchecked"] = dict(self.unchecked)
@@ -148,7 +150,7 @@ class LeaderLeaseHolder:
 
 
 def _read_unchecked(raw: object) -> dict[str, UncheckedCause]:
-    """Parse the leader's causes of unchecked credentials, by secret name.
+    """Parse why the leader cannot test credentials by a database login, by secret name.
 
     A cause that only a later release knows is read as ``INCONCLUSIVE``.
     """

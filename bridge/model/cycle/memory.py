@@ -63,9 +63,10 @@ class TaskWatch:
 
     @property
     def keeps_vanishing(self) -> bool:
-        """Whether more than one task has vanished from the same slot or node, as in a crash loop.
+        """Whether Swarm has replaced and forgotten several tasks of one slot, as in a crash loop.
 
-        A single vanished task may only have left a node that was drained.
+        In a global service, a node counts as a slot. A single such task may only have left a node
+        that was drained.
         """
         return any(count > 1 for count in self.vanished.values())
 
@@ -151,7 +152,7 @@ class Backoff:
 
 @dataclass(frozen=True, slots=True)
 class PendingConfirmation:
-    """A note that one read missed something that Vault had before, until a second read confirms it.
+    """A note that something seems to be gone from Vault, kept until a second read confirms it.
 
     One read is no proof, because a lagging standby or a restore in progress briefly gives the same
     answer.
@@ -208,10 +209,11 @@ class Memory:
     lives: Mapping[str, Life] = field(default_factory=dict)
 
     def event_time(self, owner: str, date: float, now: float) -> float:
-        """Return the time of a dated event on this process's clock.
+        """Convert an event's time from another machine's clock to this process's clock.
 
-        A date from another clock is compared with ours once, when it is first observed. After that
-        only elapsed time counts, even if either clock is set. A future date counts as now.
+        ``owner`` is the id of the object that carries the time ``date``. That time is compared with
+        our clock once, when it is first observed. After that only elapsed time counts, even if
+        either clock is set. A future date counts as now.
         """
         return self.dates.get((owner, date), min(date, now))
 
@@ -220,7 +222,7 @@ class Memory:
     def event_times(
         self, events: Iterable[tuple[str, float]], now: float
     ) -> dict[tuple[str, float], float]:
-        """Return ``event_time`` for many events, keyed by owner and date."""
+        """Convert the times of many events to this process's clock, keyed by object id and time."""
         # Not by calling ``event_time``: this runs for every dated label in every cycle.
         times = {}
         for event in events:
@@ -237,7 +239,7 @@ class Memory:
     met_at = first_observed_at  # released name
 
     def shifted(self, by: float) -> Memory:
-        """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
+        """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
         shifted_sightings = {
             name: (identity, time + by) for name, (identity, time) in self.seen.items()
         }
@@ -290,9 +292,10 @@ class Outcome:
     """An action with its result.
 
     Attributes:
-        verdict: The content verdict, if the content was refused.
+        verdict: The record of the refusal, if a Vault version's content was refused.
         reason: The cause of a failure; ``TRYING_AGAIN`` if nothing more specific is known.
-        set_aside: The reason why ``precheck`` quarantined a new credential; empty if it did not.
+        set_aside: Why a new credential was quarantined after its test login (``precheck``); empty
+            if it was not.
         content_dates: The dates with which a version was created; None if all its content is new.
         created: If the action created a version: the Docker secret that completes the version.
         lease_left: Whether a credential that could not be used may still be valid.

@@ -37,7 +37,7 @@ from bridge.model.versions.source import Source
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Plan:
-    """The result of ``decide``: everything that ``apply`` executes and ``report`` shows.
+    """The decision of one cycle: the actions to carry out, and the status to report.
 
     Attributes:
         notices: Information that requires no action.
@@ -85,12 +85,15 @@ def is_renewal(action: Action) -> bool:
 
 
 def only_renews(chain: Chain) -> bool:
-    """Return whether a chain contains only renewals."""
+    """Return whether a sequence of actions only renews leases and custody tokens."""
     return all(map(is_renewal, chain))
 
 
 def only_keeps_credentials_valid(chain: Chain) -> bool:
-    """Return whether a chain only renews credentials or makes their custody permanent."""
+    """Return whether a sequence of actions only extends leases and custody tokens.
+
+    That includes the first extension of a new custody token, which is created with a short TTL.
+    """
     steps = (action.step if isinstance(action, TendGeneration) else None for action in chain)
     return all(step in _RENEWALS or step == CredentialStep.MAKE_PERMANENT for step in steps)
 
@@ -101,15 +104,15 @@ def has_writes_besides_renewals(plan: Plan) -> bool:
 
 
 def only_mirrors(chain: Chain) -> bool:
-    """Return whether a chain does nothing but mirror KV versions."""
+    """Return whether a sequence of actions only copies KV versions into Docker secrets."""
     return all(isinstance(action, CreateSecret) for action in chain)
 
 
 def needs_fresh_read(chain: Chain) -> bool:
-    """Return whether the swarm objects behind a chain must be read again before it is executed.
+    """Return whether the swarm objects that these actions rely on must first be read again.
 
-    Only chains that just renew or just mirror are safe on an outdated read. Mirroring a KV version
-    changes no service, and the engine refuses a name that is taken.
+    An outdated read is safe only if all the actions are renewals, or all mirror KV versions.
+    Mirroring a KV version changes no service, and the engine refuses a name that is taken.
     """
     return not (only_mirrors(chain) or only_renews(chain))
 
@@ -117,13 +120,13 @@ def needs_fresh_read(chain: Chain) -> bool:
 def needs_full_read(plan: Plan) -> bool:
     """Return whether the whole swarm must be read before a plan is executed.
 
-    That is so if an action cannot be undone, or relies on nothing using a Docker secret.
+    That is so if an action cannot be undone, or is safe only if a Docker secret is unused.
     """
     return any(_depends_on_whole_swarm(action) for chain in plan.chains for action in chain)
 
 
 def _depends_on_whole_swarm(action: Action) -> bool:
-    """Return whether an action relies on nothing using a Docker secret, or cannot be undone."""
+    """Return whether an action cannot be undone, or is safe only if a Docker secret is unused."""
     match action:
         case CreateSecret() | RollService() | WakeUpdater() | NoteState():
             return False
@@ -137,7 +140,7 @@ def _depends_on_whole_swarm(action: Action) -> bool:
 
 
 def may_be_postponed(chain: Chain) -> bool:
-    """Return whether a chain can wait for the next read of the whole swarm.
+    """Return whether a sequence of actions can wait for the next read of the whole swarm.
 
     Each of its actions must need such a read, and no service or operator may be waiting for it.
     """
@@ -159,7 +162,7 @@ def _is_urgent(action: Action) -> bool:
 
 
 def without_postponed(plan: Plan) -> Plan:
-    """Return the plan without the chains that may wait for a later full read."""
+    """Return the plan without the actions that can wait for the next read of the whole swarm."""
     return replace(plan, chains=tuple(filterfalse(may_be_postponed, plan.chains)))
 
 

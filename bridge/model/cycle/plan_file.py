@@ -94,7 +94,7 @@ class PlanFile:
         return {(planned.kind, planned.name): planned for planned in self.changes}
 
     def differences(self, now: PlanFile) -> list[str]:
-        """Describe each difference between this plan and the current one, ``now``."""
+        """Describe each difference between this plan and ``now``, a plan that was just made."""
         if (self.instance, self.configuration) != (now.instance, now.configuration):
             return ["the configuration is not the one that it was made with"]
         lines: list[str] = []

@@ -73,7 +73,7 @@ class SecretChange:
         return self.record.back or self.record.repairs or self.record.unhealthy
 
     def began_on_failing_service_since(self, failed_at: float) -> bool:
-        """Return whether this rollout began on a failing service, at ``failed_at`` or later.
+        """Return whether this rollout began at or after ``failed_at``, while the service failed.
 
         A rollback does not count.
         """
@@ -81,13 +81,13 @@ class SecretChange:
         return is_later and self.was_unhealthy and not self.record.back
 
     def matches_task_template(self, service: Service) -> bool:
-        """Return whether the task template, apart from secrets, still matches the record."""
+        """Return whether the task template, secrets aside, is as it was when the rollout began."""
         return service.matches_template_hash(self.record.frame)
 
     is_intact = matches_task_template  # released name
 
     def was_sent(self, service: Service) -> bool:
-        """Return whether a service update has started since the record was written.
+        """Return whether Swarm has started an update of the service since the rollout was recorded.
 
         The version index cannot show this, since the engine also advances it in a rollback. The
         start times are compared for inequality, since the engine's clock may be set back.

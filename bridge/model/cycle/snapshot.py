@@ -84,9 +84,10 @@ def write_view(view: VaultView) -> Json:
 def write_memory(memory: Memory) -> Json:
     """Return the parts of the memory that a local command needs, as JSON values.
 
-    These are the vanished leases, the backoffs with their retry times, the names of the generations
-    kept for aliases, and the last known expiries. Without them, a command would doubt what the
-    bridge has confirmed, and announce actions that have already failed.
+    These are the leases that Vault no longer has, the backoffs with their retry times, the names of
+    the generations whose value is kept for an alias, and the last known expiries. Without them, a
+    command would doubt what the bridge has confirmed, and announce actions that have already
+    failed.
     """
     backoffs = {key: _field_values(backoff) for key, backoff in memory.backoffs.items()}
     return {
@@ -139,7 +140,7 @@ def read_view(raw: Mapping[str, Any]) -> VaultView:
 
 
 def _write_value(value: Document | Unreadable | LookupResult) -> list[Any]:
-    """Return a value's class name, followed by its fields in order."""
+    """Return a result from Vault as a JSON list: its class name, then its fields in order."""
     values: list[Any]
     match value:
         case KvDocument(path_created, current, versions):

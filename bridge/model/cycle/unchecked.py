@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class UncheckedCause(StrEnum):
-    """Why ``precheck`` cannot currently verify that the database accepts a credential in use."""
+    """Why the bridge cannot test a credential in use by a login to the database (``precheck``)."""
 
     NO_PASSWORD = "NoPassword"  # noqa: S105 - no password
     INCONCLUSIVE = "Inconclusive"

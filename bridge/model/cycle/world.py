@@ -14,7 +14,7 @@ from bridge.model.vault.view import VaultView
 class World:
     """Everything that one cycle knows about the servers.
 
-    The two views may differ in age, since each server is read at its own pace.
+    Its views of Vault and of the swarm may differ in age, since each is read at its own pace.
 
     Attributes:
         verified: The results of the verifications that earlier cycles requested.

@@ -76,7 +76,8 @@ def _with_rules(text: str, rules: tuple[Rule, ...]) -> _MessageWithRules:
 def missing_rules_suffix(*rules: Rule) -> str:
     """Return a message suffix that lists the rules missing from a policy.
 
-    Append it with ``+``: the finding then has the rules as ``missing``. An f-string drops them.
+    The suffix is a ``str`` that also carries the rules as objects. Append it with ``+``, so that a
+    ``Finding`` with that message gets them as its ``missing``. An f-string drops them.
     """
     if problem := next((rule.problem for rule in rules if rule.problem), ""):
         return f"; {problem}: use another name in Vault"

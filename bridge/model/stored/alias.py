@@ -62,8 +62,8 @@ class Alias:
 def alias_labels(instance: str, secret: str, file: str, version_id: str | None) -> dict[str, str]:
     """Return the labels of an alias.
 
-    They use layout 3, because an older bridge would revoke a credential that the alias still
-    serves.
+    They declare version 3 of the label format, which older bridges refuse. Such a bridge would
+    otherwise revoke a credential that the alias still holds.
     """
     labels = {INSTANCE: instance, SECRET: secret, ALIAS_OF: version_id or "", LAYOUT: "3"}
     if file:
@@ -72,7 +72,10 @@ def alias_labels(instance: str, secret: str, file: str, version_id: str | None) 
 
 
 def read_former_aliases(label: str) -> Mapping[str, str]:
-    """Parse the ``aliased`` label into files by alias id; empty if the label is damaged."""
+    """Parse the label ``aliased``, which lists the aliases that hold or held a version.
+
+    Return each alias's file by alias id; nothing if the label is damaged.
+    """
     try:
         return {str(alias_id): str(file) for alias_id, file in json.loads(label).items()}
     except (ValueError, AttributeError):
@@ -80,7 +83,11 @@ def read_former_aliases(label: str) -> Mapping[str, str]:
 
 
 def former_aliases_label(recorded: Mapping[str, str], new: Mapping[str, str]) -> str:
-    """Return the ``aliased`` label's value with new aliases added; both map alias ids to files."""
+    """Return the value of the label ``aliased``, which lists the aliases that held a version.
+
+    ``recorded`` is the label's present content, and ``new`` is added. Both map alias ids to files.
+    Only the latest entries are kept.
+    """
     return json.dumps(dict([*recorded.items(), *new.items()][-_MAX_RECORDED_ALIASES:]))
 
 
@@ -98,7 +105,10 @@ def foreign_labels(labels: Mapping[str, str]) -> dict[str, str]:
 
 
 def write_foreign_labels(labels: Mapping[str, str]) -> str | None:
-    """Return the value of ``others.<alias>``: other tools' labels on the alias; None if none."""
+    """Serialise the labels that other tools have put on an alias; None if there are none.
+
+    The result is stored in the label ``others.<alias>``.
+    """
     others = foreign_labels(labels)
     return json.dumps(others, sort_keys=True, ensure_ascii=False) if others else None
 

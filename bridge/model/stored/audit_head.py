@@ -21,7 +21,7 @@ FIRST_PREVIOUS_HASH = "0" * 64
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AuditHead:
-    """The last evidence record, as the leader stored it in the swarm.
+    """The number and hash of the last evidence record for auditors, as stored in the swarm.
 
     Attributes:
         seq: The record's number, counted from 1; 0 if there is no record.
@@ -45,7 +45,7 @@ class AuditHead:
     lost: bool = False
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise this record for the state config's label ``audit``."""
         raw = {"seq": self.seq, "hash": self.hash, "at": self.at, "bridge": self.bridge}
         optional = {
             "signed": self.signed,
@@ -57,7 +57,7 @@ class AuditHead:
 
     @classmethod
     def read(cls, text: str) -> AuditHead | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse the state config's label ``audit``; return None if it is damaged."""
         try:
             raw = json.loads(text)
             return cls(

@@ -51,13 +51,13 @@ class ContentDates:
         return parse_nanoseconds(self.created) < parse_nanoseconds(time)
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the dates for a version's label ``content``."""
         label = {"files": dict(self.files), "oldest": self.oldest, "unchanged": self.unchanged}
         return json.dumps(label, sort_keys=True)
 
     @classmethod
     def read(cls, text: str) -> ContentDates | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse a version's label ``content``; return None if it is damaged."""
         try:
             label = json.loads(text)
             files, oldest = label["files"], label["oldest"]

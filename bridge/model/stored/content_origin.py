@@ -30,12 +30,12 @@ class ContentOrigin:
     through: int | None = None
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise this record for a version's label ``since``."""
         return json.dumps(asdict(self))
 
     @classmethod
     def read(cls, text: str) -> ContentOrigin | None:
-        """Parse the label's value; return None if it is empty or damaged."""
+        """Parse a version's label ``since``; return None if it is empty or damaged."""
         if not text:
             return None
         try:

@@ -72,14 +72,18 @@ class StoredFile(NamedTuple):
 
 
 def part_names(secret: str, files: list[str], docker_name: str) -> dict[str, str]:
-    """Return the Docker secret name of each file after the first, given the first one's name."""
+    """Return the Docker secret names of a version's other files, by file.
+
+    A version with several files has a Docker secret for each. ``docker_name`` is that of the first
+    file, and the others get the same suffix, such as ``_v2``.
+    """
     first, *others = files
     version = docker_name.removeprefix(name_of_file(secret, first))
     return {file: name_of_file(secret, file) + version for file in others}
 
 
 def part_labels(labels: Mapping[str, str], file: str) -> dict[str, str]:
-    """Return the labels for a file's Docker secret other than the first, given the version's.
+    """Derive from a version's labels those for the Docker secret of its second or later file.
 
     They omit the ``source`` label, which would mark the Docker secret as a version of its own.
     """
@@ -89,10 +93,11 @@ def part_labels(labels: Mapping[str, str], file: str) -> dict[str, str]:
 def first_file_labels(
     labels: Mapping[str, str], file: str, parts: Mapping[str, StoredFile]
 ) -> dict[str, str]:
-    """Return the labels for the Docker secret of a version's first file, given the version's.
+    """Derive from a version's labels those for the Docker secret of its first file.
 
-    With ``files``, the source is stored as ``files_of``, so that a bridge which predates layouts
-    does not mistake this one file for a whole version.
+    If the secret has ``files``, the label ``source`` is renamed to ``files_of``. An early bridge,
+    which does not check the format of labels, would otherwise mistake this file for a whole
+    version.
     """
     if not file:
         return dict(labels)

@@ -13,7 +13,10 @@ from bridge.model.versions.labels import HAND_MADE
 
 
 def write_hand_made_names(docker_names: Iterable[str]) -> str:
-    """Return the label's value. Docker allows no comma in a name."""
+    """Join the names of hand-made Docker secrets with commas, for the label ``hand_made``.
+
+    Docker allows no comma in a name.
+    """
     return ",".join(sorted(docker_names))
 
 

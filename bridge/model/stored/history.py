@@ -66,8 +66,9 @@ class Span:
 class RolloutAttempt:
     """The last rollout of a version to one service. Times are RFC 3339, or empty.
 
-    ``started`` is lost once the service has rolled back from a failure. ``untried`` means that the
-    service had no task to prove the version, ``skipped`` that it already had the content.
+    The start time is no longer known once the service has rolled back from a failure. ``untried``
+    means that the service had no task to prove the version, ``skipped`` that it already had the
+    content.
     """
 
     started: str
@@ -112,7 +113,10 @@ class VersionHistory:
 
     @property
     def attempts(self) -> dict[str, RolloutAttempt]:
-        """The rollouts by service id. The empty id holds a failure that applies to all services."""
+        """The version's last rollout to each service, by service id.
+
+        A failure that applies to all services is listed under the empty id.
+        """
         failed = {
             s: quarantine.at
             for s, quarantine in self.version.asides.items()
@@ -175,7 +179,7 @@ class VersionHistory:
 
     @property
     def out_of_use_at(self) -> float | None:
-        """When the credential was confirmed invalid; for a plain value, when it became unused."""
+        """When the credential was confirmed invalid or, for a KV value, when it became unused."""
         leased = self.version.leased
         return parse_seconds_or_none(leased.ended if leased else self.version.unused)
 
@@ -212,9 +216,13 @@ class VersionHistory:
     move = describe_rollout  # released name
 
     def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> Span:
-        """Return the period in which a credential was valid, or a plain value was in use.
+        """Return the period in which a credential was valid, or a value without a lease was in use.
 
         The bridge knows how long a value is accepted only if it has a lease. An unknown start is 0.
+
+        Args:
+            newer: The secret's later versions. A value's use ends when one of them becomes good.
+            in_use: Whether the value is still in use, so that a quarantine does not end the period.
         """
         version = self.version
         if version.leased:

@@ -214,7 +214,10 @@ def user_label(fields: Mapping[str, Any]) -> dict[str, str]:
 
 
 def custody_meta(instance: str, secret: str) -> dict[str, str]:
-    """Return the ``meta`` that marks a secret's custody tokens; the bridge touches no others."""
+    """Return the Vault token metadata that marks a secret's custody tokens.
+
+    The bridge touches no token without it.
+    """
     return {"bridge": instance, "secret": secret}
 
 
@@ -252,7 +255,7 @@ class GenerationView:
     is_plain = lease_and_token_alive  # released name
 
     def shifted(self, by: float) -> GenerationView:
-        """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
+        """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
         lease, custody = (
             lookup_result.shifted(by) if isinstance(lookup_result, Life) else lookup_result
             for lookup_result in (self.lease, self.custody)

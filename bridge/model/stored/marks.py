@@ -29,7 +29,7 @@ VERSION_ID_KEY = "Of"
 
 
 def versions_in(references: Iterable[Mapping[str, Any]]) -> frozenset[str]:
-    """Return the ids of the versions or hand-made secrets that recorded references point to."""
+    """Return the ids of the versions or hand-made secrets in a rollout record's references."""
     return frozenset(ref.get(VERSION_ID_KEY) or ref["SecretID"] for ref in references)
 
 
@@ -103,7 +103,7 @@ class RollRecord:
     before_ids = baseline_ids  # released name
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the rollout record for a version's label ``roll.<service id>``."""
         numbers = {
             "run": self.run,
             "longest": self.longest_run,
@@ -137,7 +137,7 @@ class RollRecord:
 
     @classmethod
     def read(cls, text: str) -> RollRecord | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse a version's label ``roll.<service id>``; return None if it is damaged."""
         try:
             raw = json.loads(text)
             before = tuple(dict(ref) for ref in raw.get("before", ()))
@@ -247,7 +247,7 @@ class Quarantine:
         )
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the quarantine for a version's ``aside`` label."""
         raw: dict[str, object] = {"by": self.by, "at": self.at, "why": self.why}
         if self.tries:
             raw["tries"] = {k: v for k, v in asdict(self.tries).items() if v is not False}
@@ -257,7 +257,7 @@ class Quarantine:
 
     @classmethod
     def read(cls, text: str) -> Quarantine:
-        """Parse the label's value. A damaged label counts as an operator's quarantine."""
+        """Parse a version's ``aside`` label. A damaged one counts as an operator's quarantine."""
         try:
             raw = json.loads(text)
             by, at, why = QuarantineCause(raw["by"]), str(raw["at"]), str(raw["why"])
@@ -302,7 +302,7 @@ class BlockedRollout:
     short_run: bool = False
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise this record for a version's label ``blocked.<service id>``."""
         raw = {"reason": self.reason, "why": self.why, "at": self.at, "tries": self.tries}
         raw |= {"seen": self.seen} if self.seen else {}
         flags = {"back": self.back, "again": self.again, "short_run": self.short_run}
@@ -310,7 +310,7 @@ class BlockedRollout:
 
     @classmethod
     def read(cls, text: str) -> BlockedRollout | None:
-        """Parse the label's value; return None if it is damaged, which causes a retry."""
+        """Parse a label ``blocked.<service id>``; None if it is damaged, which causes a retry."""
         try:
             raw = json.loads(text)
             return cls(
@@ -328,9 +328,10 @@ class BlockedRollout:
 
 
 def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the quarantine and block labels that hold unmasked engine errors, now masked (I6).
+    """Return new values for the labels whose stored Docker error may quote a secret value (I6).
 
-    Earlier releases stored those errors unmasked.
+    Earlier releases stored such errors unmasked in the labels of quarantines and blocked rollouts.
+    The new values have them masked.
     """
     masked = {}
     for label, text in labels.items():

@@ -15,12 +15,12 @@ class TaskGap:
     is_down: bool
 
     def write(self) -> str:
-        """Return the value of the label ``no_task``."""
+        """Serialise the period without a task for the label ``no_task.<service id>``."""
         return f"{timestamp(self.since)} {'down' if self.is_down else 'starting'}"
 
     @classmethod
     def read(cls, text: str) -> TaskGap | None:
-        """Parse the output of ``write``; return None if its time is damaged."""
+        """Parse the label ``no_task.<service id>``; return None if its time is damaged."""
         time, _, state = text.partition(" ")
         since = parse_seconds_or_none(time)
         return None if since is None else cls(since, is_down=state != "starting")
@@ -41,13 +41,16 @@ class UpBeforeUpdate:
     due: float | None = None
 
     def write(self) -> str:
-        """Return the value of the label ``was_up``."""
+        """Serialise this record for the label ``was_up.<service id>``."""
         at = timestamp(self.at)
         return at if self.start is None else f"{at} {self.start:.0f}"
 
     @classmethod
     def read(cls, text: str) -> UpBeforeUpdate:
-        """Parse the label's value. A damaged time is read as 0, which precedes every outage."""
+        """Parse the label ``was_up.<service id>``.
+
+        A damaged time is read as 0, so that the update counts as earlier than any outage.
+        """
         at, _, second = text.partition(" ")
         if second.isdecimal():
             return cls(parse_seconds(at), start=float(second))

@@ -23,7 +23,8 @@ class ContentVerdict:
     This is not the verdict on a failed rollout, which is stored as a ``Quarantine``.
 
     Attributes:
-        shape: The ``Content.shape`` that was refused. A different shape gets a new attempt.
+        shape: The rendering rules under which it was refused (``Content.shape``). If they change,
+            the version is tried again.
         message: The error, which names fields but quotes no value.
     """
 
@@ -33,7 +34,7 @@ class ContentVerdict:
     message: str
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the refusal for the state config's label ``refused.<secret>``."""
         return json.dumps(
             {
                 "version": self.identity.version,
@@ -49,7 +50,7 @@ class ContentVerdict:
 
     @classmethod
     def read(cls, text: str) -> ContentVerdict | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse the state config's label ``refused.<secret>``; return None if it is damaged."""
         try:
             raw = json.loads(text)
             source = read_source(raw["source"])
@@ -84,7 +85,7 @@ class RefusedWrite:
         return f"{self.message} (since {self.at})"
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the refusal for the state config's label ``trouble.<secret>``."""
         raw: dict[str, object] = {"reason": self.reason, "message": self.message, "at": self.at}
         if self.services:
             raw["services"] = self.services
@@ -92,7 +93,7 @@ class RefusedWrite:
 
     @classmethod
     def read(cls, text: str) -> RefusedWrite | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse the state config's label ``trouble.<secret>``; return None if it is damaged."""
         try:
             raw = json.loads(text)
             services = tuple(str(name) for name in raw.get("services", ()))

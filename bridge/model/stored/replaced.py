@@ -28,12 +28,12 @@ class ReplacedVersion:
 
 
 def write_replaced(versions: Iterable[ReplacedVersion]) -> str:
-    """Return the label's value."""
+    """Serialise the versions that a rotation takes out of use, for the label ``replaces``."""
     return json.dumps([astuple(version) for version in versions], separators=(",", ":"))
 
 
 def read_replaced(text: str) -> tuple[ReplacedVersion, ...]:
-    """Parse the label's value; the result is empty if the label is empty or damaged."""
+    """Parse a version's label ``replaces``; return no versions if it is empty or damaged."""
     if not text:
         return ()
     try:

@@ -42,7 +42,7 @@ class RequestCommand(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class OperatorRequest:
-    """An operator's request for one secret.
+    """An operator's command for one secret, stored until the leader carries it out.
 
     Attributes:
         at: When it was written, RFC 3339.
@@ -50,19 +50,22 @@ class OperatorRequest:
         to: For ``rollback``: the target version. For ``rotate``: the generation to replace. It is
             fixed when the request is written, which makes the request idempotent.
         refused: Why the request cannot be fulfilled; empty while it can.
-        refused_with: For an ``adopt`` that the guard refused: the secret's ``adopt_names`` then.
+        refused_with: If the guard refused to adopt a hand-made Docker secret: the secret's
+            configured ``adopt_names`` at that time.
         at_once: For ``rotate``: whether the former generation is revoked without grace.
         first: For ``rotate``: whether it is revoked before services are rolled rather than after.
-        secret: For ``rollback``: the name of the target Docker secret, if the version has several
-            copies.
+        secret: For ``rollback``: the name of the Docker secret to return to, if several Docker
+            secrets hold that Vault version.
         deletion: For ``rollback``: the version's ``Deletion`` that the operator was warned about.
         written_until: For ``rollback``: versions that were written to Vault up to this time are set
             aside, even if they are mirrored later; RFC 3339. None if a read of Vault has shown that
             there are none.
-        newest_known, target_if_newer: For a ``rollback`` that chose its target without reading
-            Vault: the name of the newest Docker secret at that time, and the name of the target to
-            use instead if Vault turns out to have had a newer version.
-        shape: For ``resync``: the ``Content.shape`` in the command's configuration.
+        newest_known: For a ``rollback`` that chose its target without reading Vault: the name of
+            the newest Docker secret at that time.
+        target_if_newer: For the same case: the name of the Docker secret to return to instead, if
+            it turns out that Vault already had a newer version than ``newest_known``.
+        shape: For ``resync``, which recreates a version's Docker secret: the rendering rules in the
+            command's configuration (``Content.shape``).
         by: The account that ran the command, self-reported; empty if unknown.
         adopts: For ``adopt``: the hand-made Docker secrets, each with the version that it equals.
         together: For a ``retry`` of several secrets: all their names. They share one update.
@@ -127,7 +130,7 @@ class OperatorRequest:
             return False
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the request as JSON, to be stored in a label."""
         raw: dict[str, object] = {"do": self.do, "at": self.at, "why": self.why, "to": self.to}
         if self.refused_with is not None:
             raw["refused_with"] = self.refused_with
@@ -142,7 +145,7 @@ class OperatorRequest:
 
     @classmethod
     def read(cls, text: str) -> OperatorRequest | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse a request that is stored in a label; return None if it is damaged."""
         try:
             raw = json.loads(text)
             to = raw.get("to")
@@ -192,12 +195,12 @@ class Pause:
         return f"paused since {self.at}" + (f": {self.why}" if self.why else "")
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the pause for a label of the state config."""
         return json.dumps({"at": self.at, "why": self.why} | _by_entry(self.by))
 
     @classmethod
     def read(cls, text: str) -> Pause:
-        """Parse the label's value. A damaged label still counts as a pause."""
+        """Parse a pause from its label. A damaged label still counts as a pause."""
         try:
             raw = json.loads(text)
             return cls(str(raw["at"]), _read_reason(raw), str(raw.get("by", "")))
@@ -236,7 +239,7 @@ class Approval:
         )
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the approval for a label of the state config."""
         raw = {"version": self.version, "created": self.created, "at": self.at, "why": self.why}
         flags = {"all_waves": self.all_waves, "outside_windows": self.outside_windows}
         flags["damaged"] = self.damaged
@@ -244,7 +247,7 @@ class Approval:
 
     @classmethod
     def read(cls, text: str) -> Approval | None:
-        """Parse the label's value; return None if it is damaged, which approves nothing."""
+        """Parse an approval from its label; None if it is damaged, which approves nothing."""
         try:
             raw = json.loads(text)
             texts = (str(raw[key]) for key in ("created", "at", "why"))
@@ -278,13 +281,13 @@ class FileFieldsRequest:
     by: str = ""
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the request for a label of the state config."""
         refused = {"refused": self.refused} if self.refused else {}
         return json.dumps({"at": self.at} | refused | _by_entry(self.by))
 
     @classmethod
     def read(cls, text: str) -> FileFieldsRequest | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse the request from a label of the state config; return None if it is damaged."""
         try:
             raw = json.loads(text)
             return cls(str(raw["at"]), str(raw.get("refused", "")), str(raw.get("by", "")))
@@ -318,7 +321,10 @@ def pause_label(name: str = "") -> str:
 
 
 def resumed_label(name: str = "") -> str:
-    """Return the name of the label that records who resumed. Its value is a ``Pause``."""
+    """Return the name of the label that records who lifted a pause.
+
+    The label's value has the same format as a pause.
+    """
     return f"{RESUMED}.{name}" if name else RESUMED
 
 
@@ -346,7 +352,7 @@ def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pau
 
 
 def read_file_fields_requests(labels: Mapping[str, str]) -> dict[str, FileFieldsRequest]:
-    """Return the requests to apply changed file fields at once, by secret name."""
+    """Return, by secret name, the requests to apply a changed file name, owner or mode at once."""
     return read_by_name(labels, FIELDS, FileFieldsRequest.read)
 
 
@@ -389,7 +395,7 @@ class RotationRequest:
 
     @classmethod
     def read(cls, text: str) -> RotationRequest | None:
-        """Parse the label's value; return None if it is empty or damaged."""
+        """Parse a generation's label ``requested``; return None if it is empty or damaged."""
         try:
             raw = json.loads(text)
             by = tuple((str(key), str(value)) for key, value in raw.get("by", {}).items())

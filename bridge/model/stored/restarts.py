@@ -12,12 +12,12 @@ Restarts = Mapping[str, tuple[float, ...]]
 
 
 def write_restarts(restarts: Restarts) -> str:
-    """Return the label's value."""
+    """Serialise the times of a service's restarts for the label ``restarts.<service id>``."""
     return json.dumps(restarts, sort_keys=True)
 
 
 def read_restarts(text: str) -> Restarts:
-    """Parse the label's value; a damaged one holds no restarts."""
+    """Parse the label ``restarts.<service id>``; return no restarts if it is damaged."""
     try:
         return {slot: tuple(map(float, times)) for slot, times in json.loads(text).items()}
     except PARSE_ERRORS:

@@ -74,7 +74,7 @@ from bridge.model.versions.version_name import VersionName, name_version
 class SecretVersion:
     """One version of a secret, held in a Docker secret that a bridge manages.
 
-    Released names call this a "mirror".
+    Older public names call this a "mirror".
 
     Attributes:
         id: The id of the Docker secret.
@@ -99,8 +99,8 @@ class SecretVersion:
         asides: Its quarantines, by service id. The empty id applies to all services.
         records: Its rollout records, by service id.
         leased: Its credential, if it is a generation.
-        shape: The ``Content.shape`` that it was rendered with; empty if unknown.
-        remade: The copy number: 0 for the original, incremented by each ``resync``.
+        shape: The rules that it was rendered with (``Content.shape``); empty if unknown.
+        remade: The copy number: how often the command ``resync`` has recreated the version.
         adopted: When the hand-made Docker secret was adopted, RFC 3339; otherwise empty.
         blocks: Its blocked rollouts, by service id.
         sealed: When Vault stopped answering during its rollout to a Vault server, by service id.
@@ -201,7 +201,7 @@ class SecretVersion:
 
     @property
     def removed(self) -> bool:
-        """Whether somebody removed its Docker secret, so it is known only from a ``LabelCopy``."""
+        """Whether somebody removed its Docker secret, so only a backup of its labels remains."""
         return self.read_from is not None and self.read_from.removed
 
     @property
@@ -224,13 +224,16 @@ class SecretVersion:
 
     @property
     def content_dates(self) -> ContentDates:
-        """The content dates. Without the label, each file is as old as the version."""
+        """When each file first had its present value.
+
+        If no label records that, each file is as old as the version.
+        """
         files = (self.file, *self.parts)
         return self.dated or ContentDates(dict.fromkeys(files, self.identity.created), self.file)
 
     @property
     def former_aliases(self) -> Mapping[str, str]:
-        """The file of each alias that holds or held this version, by alias id."""
+        """The aliases that hold or held this version: each alias's file, by alias id."""
         return read_former_aliases(self.aliased) if self.aliased else _EMPTY_MAP
 
     @property
@@ -306,7 +309,7 @@ class SecretVersion:
 
     @property
     def blocked(self) -> bool:
-        """Whether a rollout of the version is blocked, or is being retried after a block."""
+        """Whether a rollout was blocked before any task started, even if it is being retried."""
         return bool(self.blocks)
 
     @property
@@ -350,19 +353,27 @@ class SecretVersion:
 
     @property
     def counts_as_working_anywhere(self) -> bool:
-        """Whether the version ``counts_as_working``, or at least one service has baked on it.
+        """Whether the version's value is taken to have worked in at least one service.
 
+        That is so if it ``counts_as_working`` in all of them, or if one service has baked on it.
         The second case does not count while the version is unconfirmed.
         """
         return self.counts_as_working or (self.baked_anywhere and not self.unconfirmed)
 
     def is_unconfirmed_by(self, service_name: str) -> bool:
-        """Return whether the version is unconfirmed because this service has only exited with 0."""
+        """Return whether this service has yet to show that it works on the version.
+
+        Its tasks have only exited with 0, and it is unknown whether that is normal for it.
+        """
         return self.unconfirmed is not None and service_name in self.unconfirmed.services
 
     @property
     def confirmed(self) -> str:
-        """The time in ``good``, for reports; empty until the version is first confirmed."""
+        """When the version became good, RFC 3339, as reports show it.
+
+        Empty while a service of unknown kind has yet to show that it works on the version, unless
+        the version was already reported as good before that doubt arose.
+        """
         is_withheld = self.unconfirmed and not self.unconfirmed.was_confirmed
         return "" if is_withheld else self.good
 
@@ -400,7 +411,10 @@ class SecretVersion:
         return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
 
     def as_replaced_entry(self, new: Identity) -> ReplacedVersion:
-        """Return this version's entry for the ``replaces`` label of the later version ``new``."""
+        """Return the record that the later version ``new`` takes this version out of use.
+
+        It is stored in the label ``replaces`` of the later version.
+        """
         old = self.identity
         same_life = (old.source, old.path_created) == (new.source, new.path_created)
         is_unambiguous = old.is_hand_made or (same_life and old.version < new.version)
@@ -428,7 +442,11 @@ class SecretVersion:
         return quarantine is not None and self.gets_more_tries_under(quarantine)
 
     def gets_more_tries_under(self, quarantine: Quarantine) -> bool:
-        """Return whether the version would be tried again under a quarantine, stored or planned."""
+        """Return whether the version would be rolled out again in spite of this quarantine.
+
+        That is so if the service has also failed without the version. A generation is retried only
+        if some service has baked on it. The quarantine may be stored or only planned.
+        """
         if not quarantine.is_undecided:
             return False
         # If no service has baked on a generation, a retry would only delay issuing the next one.
@@ -489,7 +507,7 @@ class SecretVersion:
         """Return a service's rollout record if the rollout finished with no task to prove it.
 
         That happens to a job, and to a service that is scaled to 0. The result is None if the
-        version is good, since other services have then proven the version.
+        version is good, since other services have then proved it.
         """
         return None if self.good else self.never_run_record(service_id)
 
@@ -511,17 +529,20 @@ class SecretVersion:
     never_run_by = never_run_record  # released name
 
     def came_without_rollout(self, service_id: str) -> bool:
-        """Return whether a service got the version from a deploy, or with no task to prove it."""
+        """Return whether no rollout has tested the version on a service that has it.
+
+        Either a deploy gave the service the version, or the rollout started no task, as for a job.
+        """
         record = self.records.get(service_id)
         return record is None or record.untried
 
     def is_proved_for(self, service_id: str) -> bool:
-        """Return whether this version is proven, so a failure counts against the service.
+        """Return whether the version is known to work, so a failure is blamed on the service.
 
-        A version that ``counts_as_working`` is proven. So is a version that an operator rolled
-        back, if the service is now returning to it because the operator's target failed: the
-        service was healthy on it before. No other rollback targets a version that is quarantined
-        for all.
+        That is so if its value ``counts_as_working``. It is also so in this case: an operator
+        rolled back from v2 to v1, v1 failed, and the service is now returning to v2, on which it
+        was healthy before. No other rollback goes to a version that is quarantined for all
+        services.
         """
         record = self.open_record(service_id)
         return self.counts_as_working or bool(
@@ -551,7 +572,10 @@ class SecretVersion:
     aside_for = quarantine_for  # released name
 
     def block_for(self, service_id: str) -> BlockedRollout | None:
-        """Return the record that a service's rollout is blocked; None if not, or during a retry."""
+        """Return the record that the rollout to a service was blocked before any task started.
+
+        Return None if it is not blocked, or is being retried.
+        """
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
 
@@ -560,12 +584,18 @@ class SecretVersion:
         return self.block_for(service_id) is not None
 
     def is_blocked_by_short_run(self, service_id: str) -> bool:
-        """Return whether Swarm rolled a worker back because its run ended within ``monitor``."""
+        """Return whether Swarm rolled a worker back only because it finished its run too soon.
+
+        Swarm takes any exit within the update's ``monitor`` period for a failure.
+        """
         block = self.block_for(service_id)
         return block is not None and block.short_run
 
     def failed_or_blocked_at(self, service_id: str) -> str | None:
-        """Return when a service's rollout failed or was blocked; None again after ``retry``."""
+        """Return when the rollout to a service failed or was blocked, RFC 3339.
+
+        Return None if neither happened, or once the rollout is retried.
+        """
         quarantine = self.quarantine_for(service_id)
         if quarantine and quarantine.by in FAILURE_CAUSES:
             return quarantine.at
@@ -634,9 +664,10 @@ class SecretVersion:
     without_gone = without_removed_services  # released name
 
     def without_removed_parts(self, secret_ids: Collection[str]) -> SecretVersion:
-        """Return the version with only the parts whose Docker secrets are in ``secret_ids``.
+        """Return the version without the extra files whose Docker secret is not in ``secret_ids``.
 
-        If a part is missing, ``shape`` changes to list the remaining files.
+        The first file is always kept. If a file is dropped, ``shape`` changes to list the remaining
+        files.
         """
         parts = {file: part for file, part in self.parts.items() if part.id in secret_ids}
         if len(parts) == len(self.parts):

@@ -31,12 +31,12 @@ class StaleDeploy:
     aliased: bool = False
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the stale deploy for a version's label ``deploy.<service id>``."""
         return json.dumps({key: value for key, value in asdict(self).items() if value is not False})
 
     @classmethod
     def read(cls, text: str) -> StaleDeploy | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse a version's label ``deploy.<service id>``; return None if it is damaged."""
         try:
             raw = json.loads(text)
             return cls(

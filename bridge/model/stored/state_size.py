@@ -66,7 +66,10 @@ def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> di
 def _reduced(
     labels: Mapping[str, str], limit: int, edits: Iterator[tuple[str, str | None]]
 ) -> dict[str, str]:
-    """Apply edits until the labels fit; None removes a label."""
+    """Apply edits to the labels until their size is within ``limit`` bytes.
+
+    Each edit is a label's name with its new value, or with None to remove the label.
+    """
     remaining, size = dict(labels), _total_size(labels)
     for key, value in edits:
         if size <= limit:

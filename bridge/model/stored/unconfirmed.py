@@ -24,12 +24,12 @@ class UnconfirmedServices:
     was_confirmed: bool = False
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the services' names for a version's label ``unconfirmed``."""
         return json.dumps({"services": sorted(self.services), "late": self.was_confirmed})
 
     @classmethod
     def read(cls, text: str) -> UnconfirmedServices:
-        """Parse the label's value. A damaged label is read as naming no service."""
+        """Parse a version's label ``unconfirmed``. A damaged label is read as naming no service."""
         try:
             raw = json.loads(text)
             return cls(frozenset(map(str, raw["services"])), bool(raw.get("late")))

@@ -40,12 +40,12 @@ class UserLocation:
         return json.dumps({"db": self.created_in})
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the connection and databases for a label on a generation."""
         return json.dumps({key: value for key, value in asdict(self).items() if value is not None})
 
     @classmethod
     def read(cls, text: str) -> UserLocation | None:
-        """Parse the label's value; None if it is empty or damaged."""
+        """Parse the connection and databases from a label; None if it is empty or damaged."""
         if not text:
             return None
         try:

@@ -52,7 +52,11 @@ class VaultRead:
     read_from: str = field(default="", repr=False, compare=False)
 
     def write(self) -> str:
-        """Return the label's value: numbers and dates, without writers or custom metadata."""
+        """Serialise the request and its answer for the state config's label ``read.<id>``.
+
+        Of Vault's metadata, only version numbers and dates are stored. The authors of versions and
+        the custom metadata are left out.
+        """
         raw: dict[str, object] = {"secrets": self.secrets, "at": self.at}
         if self.answer:
             documents = self.answer.documents.items()
@@ -64,7 +68,7 @@ class VaultRead:
 
     @classmethod
     def read(cls, text: str) -> VaultRead | None:
-        """Parse the label's value; return None if it is damaged."""
+        """Parse the state config's label ``read.<id>``; return None if it is damaged."""
         try:
             raw = json.loads(text)
             answer = None

@@ -97,14 +97,14 @@ class RequestLog:
     answered = with_answer  # released name
 
     def write(self) -> str:
-        """Return the label's value."""
+        """Serialise the log of answered requests for a label of the state config."""
         raw = asdict(self)
         del raw["read_from"]
         return json.dumps(raw)
 
     @classmethod
     def read(cls, text: str | None) -> RequestLog:
-        """Parse the label's value.
+        """Parse the log of answered requests from its label in the state config.
 
         A damaged label is read as if ``vault.requests`` had been off, so no request is carried out
         twice.

@@ -45,8 +45,8 @@ class Allowance:
     """The changes that the bridge may make to one service's references for one secret.
 
     Attributes:
-        files: The files that the configuration or a granted label gives the service; empty if the
-            service is not mapped.
+        files: The files that the configuration or a granted label gives the service; empty if
+            neither gives it the secret.
         present: The references in the service's spec.
         records: The service's rollout records on the secret's versions.
         docker_secrets: Docker secrets by id; at least those that the service has, or is to get.
@@ -108,10 +108,11 @@ class Allowance:
         return places
 
     def _is_predecessor(self, reference: Reference) -> bool:
-        """Return whether a mapped service's reference is to a Docker secret that may be replaced.
+        """Return whether a version of the secret may replace the Docker secret in this reference.
 
-        That is a Docker secret whose name the configuration accepts as a hand-made version of the
-        secret, or any of this instance's Docker secrets at a configured target, as after a rename.
+        The configuration or a granted label must give the service the secret. The Docker secret
+        must then have a name that the configuration accepts as a hand-made version, or be one of
+        this instance's at a configured target, as after a rename.
         """
         if not self.files or self._labels(reference).get(INSTANCE, self.instance) != self.instance:
             return False
@@ -144,7 +145,7 @@ class Allowance:
 def forbidden_change(
     before: Sequence[Reference], after: Sequence[Reference], allowances: Collection[Allowance]
 ) -> str | None:
-    """Describe the first change of a service's references that no allowance covers, if any.
+    """Describe the first change of a service's secret references that is not allowed, if any.
 
     The references must hold the engine's own Docker secret ids, not mapped to version ids.
     """

@@ -35,7 +35,11 @@ _LABELS_THAT_NEED_MAPPING = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
 
 def with_version_ids(view: SwarmView) -> SwarmView:
-    """Return the view with each Docker secret id in specs and tasks replaced by its version id."""
+    """Return the view with each Docker secret id in specs and tasks replaced by its version's id.
+
+    For example, references to ``tls_cert_v2`` and ``tls_key_v2`` then both have the id of version 2
+    of ``tls``.
+    """
     if all(secret.labels.keys().isdisjoint(_LABELS_THAT_NEED_MAPPING) for secret in view.secrets):
         return view
     resolver = _VersionResolver(view)
@@ -51,9 +55,9 @@ def with_version_ids(view: SwarmView) -> SwarmView:
 
 
 def with_adopted_aliases(view: SwarmView) -> SwarmView:
-    """Return the view with ``Reference.file`` set on each reference to an alias.
+    """Return the view with each reference to an alias noting which of the secret's files it holds.
 
-    The view comes from ``with_version_ids``, which cannot know the aliases that were adopted since.
+    ``with_version_ids`` has done that already, but not for aliases that were adopted after it ran.
     """
     services = []
     for service in view.services:
@@ -74,7 +78,7 @@ def _referenced_docker_ids(view: SwarmView) -> frozenset[str]:
 
 
 def _baselines(view: SwarmView) -> Iterator[Mapping[str, Any]]:
-    """Yield the recorded references that a rollback may still restore.
+    """Yield the secret references in rollout records that a rollback may still restore.
 
     A finished rollout is not rolled back once its version, or a newer one, is good.
     """
@@ -180,7 +184,7 @@ class _VersionResolver:
     def _newest_equivalent_version(
         self, service_id: str, secret: tuple[str, str], ids: Sequence[str]
     ) -> SecretVersion | None:
-        """Return the newest version that a service counts as having through these Docker secrets.
+        """Return the newest version whose content equals the Docker secrets that a service has.
 
         That version's ``unchanged`` label lists them as having its content, so the service needs no
         update. The result is None if there is no such version, or if the service is not known to
@@ -218,7 +222,7 @@ def _is_known_to_work(version: SecretVersion, service_id: str) -> bool:
 
 
 def _may_count_as_having(version: SecretVersion, service_id: str) -> bool:
-    """Return whether a service with equal content may count as having this version.
+    """Return whether a service that has the same content may be treated as having this version.
 
     It may not if the version is quarantined, or is being rolled out: old and new tasks must then
     remain distinguishable.

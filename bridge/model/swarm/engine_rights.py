@@ -96,7 +96,7 @@ def event_filters() -> str:
 
 
 def _filters(text: str) -> str:
-    """Return the regular expression of a query with exactly these filters."""
+    """Return a regular expression for a Docker API query string with exactly these filters."""
     escaped = re.sub(r"([+.])", r"\\\1", quote_plus(text))
     return f"filters={escaped}"
 
@@ -108,7 +108,7 @@ _ID = "z" * 25
 
 
 def _by_ids(key: str) -> str:
-    """Return the regular expression of a query that finds objects by their ids."""
+    """Return a regular expression for a Docker API query string that filters by a list of ids."""
     one_id = "%22" + _PARTS["id"] + "%22"
     id_list = rf"{one_id}(%2C\+{one_id})*"
     return _filters(id_filters(key, [_ID])).replace(f"%22{_ID}%22", id_list)

@@ -78,7 +78,7 @@ def _have_completed(latest: Iterable[Task]) -> bool:
 def with_nodes_counted(
     services: Sequence[Service | None], tasks: Iterable[Task]
 ) -> list[Service | None]:
-    """Return the services, with ``desired_tasks`` of each global service counted from its tasks.
+    """Return the services, with each global service's desired tasks recounted from its tasks.
 
     The engine counts only the tasks that it currently wants running. That leaves out a node after a
     crash, for ``RestartPolicy.Delay``, and after ``MaxAttempts`` forever. A service that crashes on

@@ -47,17 +47,20 @@ _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
 
 
 def secret_key(name: str) -> Key:
-    """Return the key of a secret, by its name in the configuration."""
+    """Return the key by which the index of linked objects knows a configured secret."""
     return _SECRET, name
 
 
 def service_key(name: str) -> Key:
-    """Return the key of a service name, whether or not a service with that name exists."""
+    """Return the key by which the index of linked objects knows a service, existing or not."""
     return _SERVICE, name
 
 
 def docker_name_key(name: str) -> Key:
-    """Return the key of a Docker secret's name without ``_vN``, which all its versions share."""
+    """Return the key by which the index of linked objects knows a Docker secret's name.
+
+    The key omits ``_vN``, so that all versions share it.
+    """
     return "name", _VERSION_SUFFIX.sub("", name.lower())
 
 
@@ -81,7 +84,8 @@ class LinkedObjects:
     The keys may include those of objects that were removed.
 
     Attributes:
-        shared: The keys of secrets that the group includes without their other services.
+        shared: The keys of the secrets that services outside the group use too. Those services are
+            left out, so that a common secret does not join all services into one group.
     """
 
     keys: frozenset[Key]
@@ -93,26 +97,26 @@ class LinkedObjects:
 
     @property
     def ids(self) -> set[str]:
-        """Ids of the services, Docker secrets and lost tasks."""
+        """Ids of the linked services and Docker secrets, and of tasks on nodes that are down."""
         return {key for key in self.keys | self.shared if isinstance(key, str)}
 
     @property
     def secrets(self) -> set[str]:
-        """Names of the secrets, configured or not."""
+        """The names of the linked secrets, whether or not they are in the configuration."""
         return _names(_SECRET, self.keys | self.shared)
 
     @property
     def shared_secrets(self) -> set[str]:
-        """Names of the secrets that the group includes without their other services."""
+        """The names of the secrets whose other services were left out of this group."""
         return _names(_SECRET, self.shared)
 
     @property
     def services(self) -> set[str]:
-        """Names of the services, existing or not."""
+        """The names of the linked services, whether or not they exist."""
         return _names(_SERVICE, self.keys)
 
     def view_of(self, swarm: SwarmView) -> SwarmView:
-        """Return a view with only the group's services, tasks and Docker secrets."""
+        """Return a view of the swarm with only these linked services, tasks and Docker secrets."""
         ids, unclear = self.ids, swarm.unclear
         if self.shared_secrets:
             # A shared secret's labels name services outside the group, which must not seem removed.
@@ -216,8 +220,9 @@ class LinkIndex:
         """Return all objects that are linked to any of the keys.
 
         Args:
-            at_rest: Called for each secret with ``MANY_SERVICES`` that is reached only through a
-                service. If it returns True, the secret's other services are left out.
+            at_rest: Called with the name of each secret that has at least ``MANY_SERVICES``
+                services, and is reached only through one of them. If it returns True, the secret's
+                other services are left out of the result.
         """
         followed: set[Key] = set()
         shared: set[Key] = set()
@@ -251,12 +256,13 @@ class LinkIndex:
         return LinkedObjects(frozenset(followed), frozenset(shared - followed))
 
     def _shared_keys(self, secret: Key, at_rest: AtRest | None, linking: set[Key]) -> set[Key]:
-        """Return a secret's keys if a group may include the secret without its other services.
+        """Return a secret's keys if its other services can be left out of a group; else no keys.
 
-        The result is empty if the group must include those services too.
+        They can if no bridge manages the secret. They also can if many services use it, and
+        ``at_rest`` returns True for it and for each secret that is linked to it.
 
         Args:
-            linking: A cache of the keys whose services must be included, to which this call adds.
+            linking: A cache of the keys whose services cannot be left out, to which this call adds.
                 All secrets of one Vault path have the same answer, and finding it takes a visit to
                 each.
         """
@@ -272,7 +278,7 @@ class LinkIndex:
         return set()
 
     def _keys_linked_without_services(self, secret: Key) -> tuple[set[Key], int]:
-        """Return the keys that a secret reaches without passing through a service.
+        """Return the keys that are linked to a secret other than by a service, as by a Vault path.
 
         The second result is the largest number of services that any one of these keys has.
         """
@@ -307,7 +313,10 @@ class LinkIndex:
         return any(holder.is_managed for key in keys for holder in self._holders.get(key, ()))
 
     def _put(self, own_key: Key, node: _Node | None) -> set[Key]:
-        """Replace or remove an object's node; return keys that lead to its old and new groups."""
+        """Replace an object in the graph of links, or remove it if ``node`` is None.
+
+        Return the keys from which all objects that the change may affect can be found.
+        """
         changed: set[Key] = {own_key}
         former = self._nodes.pop(own_key, None)
         if former:

@@ -43,10 +43,12 @@ def _was_up_until_its_rollout(service: Service, swarm: SwarmView) -> bool:
 
 
 def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:
-    """Return until when a service is of unknown kind, if its tasks stay up; 0 for a server.
+    """Return until when it is unknown whether a service is a server or a worker.
+
+    The time assumes that its tasks stay up. It is 0 if the service counts as a server now.
 
     Args:
-        is_leaving: Whether a rollout is about to make the present version the former one.
+        is_leaving: Whether a rollout is about to replace the service's present version.
     """
     tasks = swarm.tasks_by_service.get(service.id, ())
     has_exited = any(task.exited_with_0 for task in tasks)
@@ -91,11 +93,11 @@ def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
 
 
 def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
-    """Return whether exits on the present secrets can be taken as the service's normal behaviour.
+    """Return whether exits with 0 on a service's present secrets can be taken as normal for it.
 
-    They cannot if a new, wrong value may cause them: a version in the spec is quarantined or being
-    rolled out, or the service was a server at its latest rollout. That last case does not count
-    with ``is_leaving``, when the next rollout is about to begin.
+    They cannot if a new, wrong value may cause them. That is so if a version in the spec is
+    quarantined or being rolled out. It is also so if the service was a server at its latest
+    rollout, unless the next rollout is about to begin (``is_leaving``).
     """
     for version in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
         if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
@@ -118,7 +120,12 @@ def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
 
 
 def owes_a_proof(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a version's label names a service, or has yet to inherit that name."""
+    """Return whether a service of unknown kind has yet to show that it works on a version.
+
+    That is so if the version's label ``unconfirmed`` names the service. An earlier version's label
+    counts too, unless a later version up to this one has become good or finished its rollout to the
+    service.
+    """
     versions = swarm.versions_of(version.instance, version.secret)
     for older in (each for each in versions if each.order <= version.order):
         if older.is_unconfirmed_by(service.name):

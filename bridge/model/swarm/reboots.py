@@ -72,7 +72,12 @@ def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
 def _was_lost_in_reboot(
     task: Task, successors: Mapping[str, Task], neighbours: Sequence[Task]
 ) -> bool:
-    """Return whether there is a sign of a reboot; ``neighbours`` are the tasks of its node."""
+    """Return whether there is a sign that a task ended because its machine rebooted.
+
+    Args:
+        successors: The next task in the same slot, by task id.
+        neighbours: All tasks of the same node.
+    """
     # ``seen`` is by the node's clock, which may be wrong, and a reconnect moves ``written`` on.
     ended_at = min(task.seen, task.written)
     if successor := successors.get(task.id):

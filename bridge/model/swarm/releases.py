@@ -47,7 +47,10 @@ class FailedRelease:
 
 
 def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRelease | None:
-    """Return a service's failed release; None if it works, or no earlier release's task runs."""
+    """Return a deploy of a service whose new tasks have not stayed up, while old tasks still run.
+
+    Return None if the new tasks work, or if no old task runs.
+    """
     history = swarm.history_of(service)
     newest = _newest_task(history)
     if newest is None or service.runs_to_completion:
@@ -106,7 +109,11 @@ def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bo
 def _slots_reached(
     history: TaskHistory, task_ids: Container[str]
 ) -> Iterator[tuple[Task, list[TaskOutcome]]]:
-    """Yield, for each slot that a release has reached, its latest task and its tasks' outcomes."""
+    """Yield the latest of the given tasks in each slot, with the outcomes of those in that slot.
+
+    ``task_ids`` are the tasks of one deploy. A slot is skipped if it was scaled away before the
+    deploy, or if its latest task was stopped from outside.
+    """
     for slot in history.slots:
         tasks, outcomes = _tasks_and_outcomes(slot, task_ids)
         if not tasks:

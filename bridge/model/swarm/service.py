@@ -134,7 +134,10 @@ UNFINISHED = UPDATE_IN_PROGRESS | PAUSED
 
 
 class PresumedKind(StrEnum):
-    """The kind that ``guess_workers: false`` assumes for a service: see ``presumed_kind.py``."""
+    """The kind that is assumed for a service whose configuration and spec do not show one.
+
+    This applies only with ``guess_workers: false``: see ``presumed_kind.py``.
+    """
 
     SERVER = "server"
     UNKNOWN = "unknown"
@@ -326,7 +329,7 @@ class Service:
 
     @property
     def is_server(self) -> bool:
-        """Whether it is a server, by its ``kind`` or by ``guess_workers: false``.
+        """Whether it counts as a server: its ``kind`` says so, or ``guess_workers: false`` does.
 
         Each exit of a server's task is a failure, even with exit code 0.
         """
@@ -468,7 +471,7 @@ class Task:
     place = slot_key  # released name
 
     def has_spec_of(self, other: Task) -> bool:
-        """Return whether two tasks have the same secrets, release and count of ``--force``."""
+        """Return whether two tasks have equal secrets, image, settings and ``--force`` count."""
         is_same_update = self.release == other.release and self.force_counter == other.force_counter
         return is_same_update and self.secret_ids == other.secret_ids
 
@@ -523,7 +526,7 @@ class Task:
 
     @property
     def exited_with_0(self) -> bool:
-        """Whether the task's process exited with 0; ``outcome_of`` says if that is good."""
+        """Whether the task's process exited with 0. For a server, that may still be a failure."""
         return self.state == "complete"
 
     @property

@@ -9,7 +9,7 @@ from bridge.model.swarm.service import Task
 
 
 def slots_with(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
-    """Return the tasks of each slot that has one of the wanted tasks, oldest first.
+    """Group ``tasks`` by slot, oldest first, but only for the slots that hold a task of ``wanted``.
 
     Callers want only the few slots with a failed or exited task, so the other slots are not sorted.
     """

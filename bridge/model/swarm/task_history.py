@@ -107,7 +107,11 @@ class ExitExpectation(Enum):
 
 
 def outcome_of(task: Task, expected: ExitExpectation = ExitExpectation.EXITS) -> TaskOutcome | None:
-    """Return how a task ended; None if it has not. Only a ``Slot`` can find ``KEEPS_EXITING``."""
+    """Return how a task ended; None if it has not.
+
+    ``expected`` says whether an exit with 0 is normal for the service. The result is never
+    ``KEEPS_EXITING``, since that takes the other tasks of the slot: see ``Slot``.
+    """
     if task.live:
         return TaskOutcome.LOST if task.is_stranded_on_lost_node else None
     if task.exited_with_0:
@@ -326,7 +330,12 @@ class TaskHistory:
         after: float = float("-inf"),
         having: Collection[str] = (),
     ) -> Iterator[Task]:
-        """Yield the tasks of all slots with one of the outcomes: see the method of ``Slot``."""
+        """Yield the tasks of all slots that ended with one of the outcomes.
+
+        Args:
+            after: Tasks that ended before this time are left out.
+            having: Ids of the secrets that a task must have had.
+        """
         for slot in self.slots:
             yield from slot.tasks_with_outcome(outcomes, after=after, having=having)
 
@@ -400,10 +409,11 @@ class TaskHistory:
         return task.created > self.service.written + _CREATED_WITHIN
 
     def is_missing_task_starting(self) -> bool:
-        """Return whether a task of the present spec is starting, as after a rollback.
+        """Return whether a task with the service's present secrets is starting, and likely to run.
 
-        The result is False if the latest finished task of that spec exited or failed by itself,
-        because the new task may do so too.
+        An example is the new task after a rollback. The result is False if the last task that
+        finished with these secrets exited or failed by itself, because the new task may end the
+        same way.
         """
         secret_ids = self.service.secret_ids
         reported = [t for t in self.tasks if secret_ids <= t.secret_ids and not t.lost]
@@ -438,7 +448,7 @@ class TaskHistory:
         return max(RECOVERY_PERIOD, min(self.service.unhealthy_after, RECENT_FAILURE_SECONDS))
 
     def steady_tasks(self, now: float) -> list[Task]:
-        """Return the tasks that have been running for ``steady_after`` seconds, on any version."""
+        """Return the tasks that have run for long enough to count as staying up, on any version."""
         since = now - self.steady_after
         return [t for t in self.tasks if t.running and not t.lost and t.seen <= since]
 
@@ -512,7 +522,8 @@ class TaskHistory:
         """Return whether every replica fails repeatedly, and no task has stayed up.
 
         Some task may be running at any moment, because the replicas fail in turn. The result is
-        True only while ``is_between_attempts``, and never for a job.
+        True only while a failing slot waits for its next task (``is_between_attempts``), and never
+        for a job.
         """
         if (
             self.service.runs_to_completion
@@ -528,7 +539,7 @@ class TaskHistory:
         return len(looping) >= self.service.desired_tasks
 
     def is_between_attempts(self, now: float) -> bool:
-        """Return whether a failing slot waits for its next task, so that an update may go now.
+        """Return whether a failing slot waits for its next task, which is a good time to update.
 
         The result is False while a slot that has not failed runs or starts a task on the present
         spec, since an update would interrupt that task.
@@ -552,11 +563,11 @@ class TaskHistory:
         return self.tasks_with_outcome(FAILURE_OUTCOMES, after=now - RECENT_FAILURE_SECONDS)
 
     def failures_delaying_success(self, version_id: str, now: float) -> Iterator[Task]:
-        """Yield the tasks that failed on a version within ``RECOVERY_PERIOD``, in a failing slot.
+        """Yield the tasks that have just failed on a version, in slots that fail repeatedly.
 
-        The slot must have had two failures within ``RECENT_FAILURE_SECONDS``, on any version. A
-        later update or a change of another secret does not clear the failures: only time shows that
-        they have stopped.
+        Such a task failed within ``RECOVERY_PERIOD``. Its slot must have had two failures within
+        ``RECENT_FAILURE_SECONDS``, on any version. A later update or a change of another secret
+        does not clear the failures: only time shows that they have stopped.
         """
         for slot in self.slots:
             # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
@@ -599,9 +610,10 @@ class TaskHistory:
                 yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERY_PERIOD)
 
     def _may_have_forgotten_crashes(self, slot: Slot, now: float) -> bool:
-        """Return whether a task has just crashed, and the history begins only shortly before that.
+        """Return whether a slot has just had a crash, and Swarm may have dropped earlier ones.
 
-        Updates in quick succession push the other crashes of a loop out of the history.
+        The sign is that the slot's history begins only shortly before the crash. Updates in quick
+        succession push the other crashes of a loop out of the history.
         """
         begins_at = slot.tasks[0].created
         if begins_at <= self.service.created + _CREATED_WITHIN:
@@ -610,7 +622,7 @@ class TaskHistory:
         return any(task.seen - begins_at < RECOVERY_PERIOD for task in crashes)
 
     def _rules_out_forgotten_crash(self, task: Task, now: float) -> bool:
-        """Return whether a task shows that no recent crash before it is missing from the history.
+        """Return whether a task cannot be the restart after a recent crash that Swarm forgot.
 
         That is so if the task is old or ended without a failure, or if it was created by the
         service's creation, update or scaling rather than as a restart.
@@ -636,7 +648,10 @@ class TaskHistory:
         return not any(task.live and not task.is_stranded_on_lost_node for task in self.tasks)
 
     def latest_crashed_run(self) -> Task | None:
-        """Return a crashed task that is its slot's latest run on the present spec; else None."""
+        """Return a task that crashed with the service's present secrets; None if there is none.
+
+        Only the last task to exit in each slot counts.
+        """
         for slot in self.slots:
             exited = slot.tasks_with_outcome(EXIT_OUTCOMES, having=self.service.secret_ids)
             if exited and outcome_of(exited[-1]) == TaskOutcome.CRASHED:

@@ -203,7 +203,7 @@ class SwarmView:
     def with_secrets(
         self, by_id: Mapping[str, DockerSecret], versions: tuple[SecretVersion, ...] | None = None
     ) -> SwarmView:
-        """Return a copy of the view with these Docker secrets, reusing ``by_id`` as its index.
+        """Return a copy of the view whose Docker secrets are those in ``by_id``.
 
         Args:
             versions: The new view's ``versions``, if the caller has parsed them too.
@@ -295,7 +295,7 @@ class SwarmView:
     is_a_bridges = is_managed  # released name
 
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
-        """Return whether a Docker secret is hand-made, or is this instance's but lost labels."""
+        """Return whether a Docker secret is hand-made, or is this instance's but lacks labels."""
         secret = self.secret_by_id.get(secret_id)
         if secret is None or secret_id in self.version_by_id or is_part(secret.labels):
             return False
@@ -310,7 +310,11 @@ class SwarmView:
 
     @cached_property
     def orphaned_parts(self) -> tuple[DockerSecret, ...]:
-        """The Docker secrets of single files that no version lists, of any instance."""
+        """The Docker secrets that hold a file of a version that does not exist, of any instance.
+
+        A version with several files has one Docker secret for each. A crash while they are created
+        can leave some behind.
+        """
         parts = [secret for secret in self.secrets if is_part(secret.labels)]
         named = {
             part.id for version in self.versions if version.parts for part in version.parts.values()
@@ -320,7 +324,7 @@ class SwarmView:
     strays = property(lambda self: self.orphaned_parts)  # released name
 
     def removable_orphans(self, instance: str) -> list[DockerSecret]:
-        """Return an instance's ``orphaned_parts`` that nothing needs, so they can be removed."""
+        """Return an instance's leftover files that belong to no version and are not needed."""
         own = (stray for stray in self.orphaned_parts if stray.labels.get(INSTANCE) == instance)
         return [s for s in own if self.may_remove(s.id) and s.id not in self.needed_ids]
 
@@ -336,7 +340,8 @@ class SwarmView:
     def secret_occupying(self, name: str, instance: str) -> DockerSecret | None:
         """Return the Docker secret with a name; None if there is none, or it can be removed.
 
-        Only the instance's ``removable_orphans`` count as removable.
+        It can be removed only if it is a leftover file of this instance that belongs to no version
+        and is not needed.
         """
         holder = self.secret_by_lower_name.get(name.lower())
         return None if holder is None or holder in self.removable_orphans(instance) else holder
@@ -565,9 +570,10 @@ class SwarmView:
         return frozenset(used)
 
     def is_used(self, secret_id: str, absent: Collection[str]) -> bool:
-        """Return whether a Docker secret is in use as in ``used_ids``, ignoring some tasks.
+        """Return whether a Spec, an unfinished task or an alias refers to a Docker secret.
 
-        After an inconsistent read, every version counts as used.
+        Every version counts as used after an inconsistent read, and while an object cannot be
+        parsed.
 
         Args:
             absent: Ids of the tasks to ignore, unless their nodes have returned.
@@ -630,9 +636,9 @@ class SwarmView:
     def _identity_of_value(self, version: SecretVersion) -> Identity:
         """Return the Vault version that a Docker secret keeps in use.
 
-        An adopted alias keeps the version number that it was adopted with for as long as its field
-        is unchanged. It then counts as the newest version. Otherwise the former values of the
-        path's other fields would count as in use.
+        That is usually its own version. But say that an alias was adopted as version 3, and version
+        4 changes only another field of the path. The alias then counts as version 4. If it counted
+        as version 3, the other field's former value would seem to be in use.
         """
         if version.id not in self.alias_by_id:
             return version.identity
@@ -654,9 +660,10 @@ class SwarmView:
 
     @cached_property
     def unconfirmed_identities(self) -> frozenset[Identity]:
-        """The Vault versions that are in a service's spec and are labelled ``unconfirmed``.
+        """The Vault versions in use that a service of unknown kind has yet to confirm.
 
-        Any secret on the Vault path counts. See ``UnconfirmedServices``.
+        They are in a service's spec, and are labelled ``unconfirmed``. Any secret on the Vault path
+        counts. See ``UnconfirmedServices``.
         """
         labelled = (version for version in self.versions if version.unconfirmed)
         return frozenset(v.identity for v in labelled if v.id in self.services_by_secret)
@@ -782,7 +789,8 @@ def hand_made_in_use(
 ) -> Mapping[str, tuple[DockerSecret, ...]]:
     """Return the hand-made Docker secrets that are in use or are aliases, by secret name.
 
-    A rotation replaces them only in the services that are mapped to the secret.
+    A rotation replaces them only in the services that are listed for the secret, or request it by
+    label.
     """
     secrets = tuple(secrets)
     matches = [

@@ -194,7 +194,7 @@ class Life:
     revoked_issuer: str = ""
 
     def shifted(self, by: float) -> Life:
-        """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
+        """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
         return replace(self, started=self.started + by, ends=self.ends + by)
 
     moved = shifted  # released name

@@ -98,14 +98,15 @@ _T = TypeVar("_T")
 
 
 class NewerLayout(ValueError):
-    """A Docker secret of this instance has a label layout that this bridge does not understand."""
+    """A Docker secret of this instance has labels in a format that this bridge does not know."""
 
 
 def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
-    """Check the layout of a Docker secret's labels, if they belong to this instance.
+    """Check that this bridge knows the format of a Docker secret's labels, if they are its own.
 
     Raises:
-        NewerLayout: The layout is newer than ``NEWEST_KNOWN_LAYOUT``, or is not a number.
+        NewerLayout: The label ``layout`` is higher than ``NEWEST_KNOWN_LAYOUT``, or is not a
+            number.
     """
     layout = labels.get(LAYOUT, "1")
     is_supported = layout.isascii() and layout.isdigit() and int(layout) <= NEWEST_KNOWN_LAYOUT

@@ -39,7 +39,10 @@ def is_valid_alias(name: str) -> bool:
 
 
 def name_of_file(secret: str, file: str) -> str:
-    """Return a file's Docker secret name without ``_vN``. ``file`` may be empty."""
+    """Return the Docker secret name of one of a secret's files, without ``_vN``.
+
+    ``file`` is empty for a secret without ``files``.
+    """
     return f"{secret}_{file}" if file else secret
 
 
@@ -52,7 +55,8 @@ def candidate_docker_names(name: str, identity: Identity, remade: int = 0) -> tu
     does.
 
     Args:
-        remade: The copy number, see ``SecretVersion.remade``. Copies always have a suffix.
+        remade: How often the command ``resync`` has recreated the version. A recreated version
+            always has a suffix.
     """
     plain = f"{name}_v{identity.version}"
     first = () if remade else (plain,)
@@ -66,7 +70,7 @@ def candidate_docker_names(name: str, identity: Identity, remade: int = 0) -> tu
 
 
 def is_version_name(name: str, docker_name: str) -> bool:
-    """Return whether a Docker secret has one of the ``candidate_docker_names`` of ``name``."""
+    """Return whether a Docker secret is named like a version: ``name_v7`` or ``name_v7_k3qz``."""
     pattern = rf"{re.escape(name)}_v[0-9]+(_[a-z2-7]{{1,{_SUFFIX_LENGTH}}})?"
     return re.fullmatch(pattern, docker_name) is not None
 
@@ -93,7 +97,7 @@ def hand_made_base_names(docker_name: str) -> tuple[str, ...]:
 
 
 def state_config_name(instance: str) -> str:
-    """Return the name of the Docker config that stores an instance's requests and verdicts."""
+    """Return the name of the Docker config that stores an instance's shared state."""
     return f"{PREFIX}{instance}.state"
 
 

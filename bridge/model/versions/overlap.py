@@ -11,7 +11,9 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True, slots=True)
 class LiveVersions:
-    """The versions in use after an event, and the version that the event rolls out, if any.
+    """The versions of a secret that were in use after one event in its history.
+
+    ``rolled_out`` is the version that the event rolled out, if any.
 
     Attributes:
         began: When the event happened, if that was before it was recorded.

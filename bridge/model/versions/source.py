@@ -43,7 +43,7 @@ class InvalidatedBy(StrEnum):
 
 
 class StoredLease(Protocol):
-    """The part of ``Leased`` that a source needs."""
+    """The stored facts about a credential that a source may read; ``Leased`` provides them."""
 
     @property
     def role(self) -> str: ...  # noqa: D102
@@ -58,7 +58,7 @@ class StoredLease(Protocol):
 
 
 class StoredVersion(Protocol):
-    """The part of ``SecretVersion`` that a source needs."""
+    """The stored facts about a version that a source may read; ``SecretVersion`` provides them."""
 
     @property
     def docker_name(self) -> str: ...  # noqa: D102
@@ -139,7 +139,7 @@ class Source(ABC):
     @classmethod
     @abstractmethod
     def from_label(cls, namespace: str, mount: str, label: Mapping[str, Any]) -> Source | None:
-        """Parse ``label``; return None if it belongs to another kind."""
+        """Build a source from the JSON in its ``source`` label; None if that is of another type."""
 
     # --- its versions in Vault --------------------------------------------------------------------
 
@@ -222,7 +222,7 @@ class Source(ABC):
 
     @property
     def request(self) -> tuple[str, Mapping[str, Any]]:
-        """The HTTP method and parameters with which ``place`` issues a credential."""
+        """The HTTP method and parameters of the request to Vault that issues a credential."""
         return "GET", {}
 
     @property
@@ -259,7 +259,7 @@ class Source(ABC):
 
     @property
     def not_remade(self) -> str:
-        """The reason why ``resync`` cannot recreate its versions; empty if it can."""
+        """Why the command ``resync`` cannot recreate this source's versions; empty if it can."""
         return ""
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:

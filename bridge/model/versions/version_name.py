@@ -35,7 +35,7 @@ class VersionName:
 
     @property
     def note(self) -> str | None:
-        """The text to show after ``short``, such as ``version 1 in Vault``.
+        """The text to show after the short name, such as ``version 1 in Vault``.
 
         None if ``short`` already gives the number, or the version is hand-made.
         """

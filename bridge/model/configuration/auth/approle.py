@@ -39,7 +39,7 @@ class AppRole(AuthMethod):
 
     @property
     def bearer_file(self) -> str | None:
-        """The secret id's file, if it holds a wrapping token."""
+        """The secret id's file if it holds a wrapping token, to be sent as a token; else None."""
         return self.secret_id_file if self.secret_id_wrapped else None
 
     @property
@@ -50,7 +50,10 @@ class AppRole(AuthMethod):
         )
 
     def login_body(self, texts: Sequence[str]) -> dict[str, str]:
-        """Return the role id and the secret id; the caller unwraps a wrapped one."""
+        """Return the body of the login request, given the contents of the two files.
+
+        If the secret id is wrapped, the caller unwraps it.
+        """
         role_id, secret_id = texts
         return {"role_id": role_id, "secret_id": secret_id}
 
@@ -61,7 +64,10 @@ class AppRole(AuthMethod):
         return None
 
     def counts_towards_lockout(self, error_text: str) -> bool:
-        """Return whether Vault refused the role id or the secret id itself."""
+        """Return whether Vault's error says that the role id or the secret id is wrong.
+
+        Vault may count such a login towards locking the role.
+        """
         return bool(_COUNTS_TOWARDS_LOCKOUT.search(error_text))
 
     def role_path(self, default_role: str) -> str:

@@ -34,7 +34,10 @@ class CertLogin(AuthMethod):
         return (self.cert_file, self.key_file)
 
     def login_body(self, texts: Sequence[str]) -> dict[str, str]:
-        """Return only the role: the TLS handshake presents the certificate."""
+        """Return the body of the login request, which names only the role.
+
+        The TLS handshake presents the certificate.
+        """
         del texts
         return {"name": self.role}
 
@@ -50,5 +53,5 @@ class CertLogin(AuthMethod):
 
     @property
     def role_fields(self) -> dict[str, str]:
-        """The CA that the role trusts; the administrator supplies its file."""
+        """The Vault role's field for the trusted CA, whose file the administrator supplies."""
         return {"certificate": "@ca.pem"}

@@ -28,7 +28,7 @@ class JwtLogin(AuthMethod):
         return (self.jwt_file,)
 
     def login_body(self, texts: Sequence[str]) -> dict[str, str]:
-        """Return the role and the JWT."""
+        """Return the body of the login request: the role, and the JWT from its file."""
         (jwt,) = texts
         return {"role": self.role, "jwt": jwt}
 

@@ -106,5 +106,8 @@ class AuthMethod(ABC):
 
     @property
     def role_fields(self) -> dict[str, str]:
-        """The role's fields that are particular to this method; some may be placeholders."""
+        """The fields that this login method needs when its role is created in Vault.
+
+        Some values may be placeholders for the administrator to fill in.
+        """
         return {}
