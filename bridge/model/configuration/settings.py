@@ -60,8 +60,8 @@ class TransitKey:
     Attributes:
         mount: Where the engine is mounted.
         key: Name of the key.
-        every: The number of records after which the log is signed.
-        interval: Seconds after which the log is signed at the latest.
+        every: The number of records after which the evidence log is signed.
+        interval: Seconds after which the evidence log is signed at the latest.
     """
 
     mount: str
@@ -77,7 +77,7 @@ class AuditSettings:
     Attributes:
         file: Path of the evidence file; empty if records go only to the log.
         hold: Whether actions are held while a record cannot be written.
-        transit: The key that signs the log; None if it is not signed.
+        transit: The key that signs the evidence log; None if it is not signed.
     """
 
     file: str = ""

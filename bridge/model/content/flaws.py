@@ -60,7 +60,7 @@ class Flaw:
 def flaws_of(
     fields: Mapping[str, object], content: Content, files: Mapping[str, Concealed]
 ) -> Iterator[Flaw]:
-    """Yield the signs of damage, such as an empty value, in a version's files and their fields."""
+    """Yield the signs of damage in a version's rendered files, and in the fields that they use."""
     signs = {name: sign for name in sorted(fields) if (sign := _damage_sign_in(fields[name]))}
     for file, file_content in content.by_file.items():
         used = fields_used(file_content) if signs else None

@@ -321,7 +321,7 @@ class Annotate:
 
     @property
     def durations(self) -> list[float]:
-        """The seconds that each rollout took which these labels mark as finished."""
+        """The duration in seconds of each rollout that these labels mark as finished."""
         records = read_by_name(self.put, ROLL, RollRecord.read).values()
         done = (r for r in records if r.done and parse_seconds(r.at) and not r.skipped)
         return [max(0.0, parse_seconds(r.done) - parse_seconds(r.at)) for r in done]

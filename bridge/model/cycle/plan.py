@@ -142,7 +142,7 @@ def _depends_on_whole_swarm(action: Action) -> bool:
 def may_be_postponed(chain: Chain) -> bool:
     """Return whether a sequence of actions can wait for the next read of the whole swarm.
 
-    Each of its actions must need such a read, and no service or operator may be waiting for it.
+    Each of its actions must need such a read, and none may be urgent.
     """
     return all(_depends_on_whole_swarm(action) and not _is_urgent(action) for action in chain)
 

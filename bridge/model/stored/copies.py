@@ -41,7 +41,7 @@ class LabelCopy(DockerSecret):
 
 
 def write_copy(secret: LabelCopy) -> str:
-    """Serialise a Docker secret's name and labels, for a backup in a label of another object."""
+    """Serialise a Docker secret's name and labels, as a copy for a label of another object."""
     copy = {
         "revision": secret.revision,
         "name": secret.name,
@@ -53,7 +53,7 @@ def write_copy(secret: LabelCopy) -> str:
 
 
 def read_copy(version_id: str, text: str) -> LabelCopy | None:
-    """Parse the backup of a version's name and labels; return None if it is damaged."""
+    """Parse the copy of a version's name and labels; return None if it is damaged."""
     try:
         copy = json.loads(text)
         return LabelCopy(
@@ -71,7 +71,7 @@ def read_copy(version_id: str, text: str) -> LabelCopy | None:
 def latest_copies(
     keepers: Iterable[Mapping[str, str]], ignored_ids: Collection[str] = ()
 ) -> dict[str, LabelCopy]:
-    """Return the latest backup copy of each version's labels, by version id.
+    """Return the latest copy of each version's labels, by version id.
 
     ``keepers`` has the labels of each Docker secret or config that may store copies.
     """
@@ -90,10 +90,10 @@ def latest_copies(
 
 
 def _belongs_to(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
-    """Return whether a backup of labels names the same instance and secret as its keeper.
+    """Return whether a copy of labels names the same instance and secret as its keeper.
 
-    ``keeper`` has the labels of the Docker secret or config that stores the backup. The check keeps
-    one instance from supplying another's versions. A backup of an alias is refused too.
+    ``keeper`` has the labels of the Docker secret or config that stores the copy. The check keeps
+    one instance from supplying another's versions. A copy of an alias is refused too.
     """
     own = (label for label in (INSTANCE, SECRET) if label in keeper)  # a config has no secret
     is_same = INSTANCE in keeper and all(copy.labels.get(label) == keeper[label] for label in own)
@@ -101,9 +101,9 @@ def _belongs_to(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
 
 
 def copies_in_state(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the state config's backups of versions' labels (``copy.<id>``); empty without any.
+    """Return the state config's copies of versions' labels (``copy.<id>``); empty without any.
 
-    The label ``instance`` is included, so that the owner of the backups can be checked.
+    The label ``instance`` is included, so that the owner of the copies can be checked.
     """
     copies = {label: text for label, text in labels.items() if label.startswith(COPY)}
     return copies | {INSTANCE: labels.get(INSTANCE, "")} if copies else {}
@@ -112,12 +112,12 @@ def copies_in_state(labels: Mapping[str, str]) -> dict[str, str]:
 def removed_versions(
     secrets: Collection[DockerSecret], existing_ids: Collection[str], in_state: Mapping[str, str]
 ) -> list[DockerSecret]:
-    """Return the versions whose Docker secret was removed, rebuilt from backups of their labels.
+    """Return the versions whose Docker secret was removed, rebuilt from copies of their labels.
 
     Args:
         secrets: All existing Docker secrets of the secrets in question.
         existing_ids: Ids of all Docker secrets, including those that could not be parsed.
-        in_state: The backups in the state config, as ``copies_in_state`` returns them.
+        in_state: The copies in the state config, as ``copies_in_state`` returns them.
     """
     copies = latest_copies((in_state, *(secret.labels for secret in secrets)), existing_ids)
     if not copies:

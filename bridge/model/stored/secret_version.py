@@ -201,7 +201,7 @@ class SecretVersion:
 
     @property
     def removed(self) -> bool:
-        """Whether somebody removed its Docker secret, so only a backup of its labels remains."""
+        """Whether somebody removed its Docker secret, so only a copy of its labels remains."""
         return self.read_from is not None and self.read_from.removed
 
     @property
@@ -309,7 +309,7 @@ class SecretVersion:
 
     @property
     def blocked(self) -> bool:
-        """Whether a rollout was blocked before any task started, even if it is being retried."""
+        """Whether a rollout of the version was blocked, even if it is being retried."""
         return bool(self.blocks)
 
     @property
@@ -537,7 +537,7 @@ class SecretVersion:
         return record is None or record.untried
 
     def is_proved_for(self, service_id: str) -> bool:
-        """Return whether the version is known to work, so a failure is blamed on the service.
+        """Return whether the version is taken to work, so a failure is blamed on the service.
 
         That is so if its value ``counts_as_working``. It is also so in this case: an operator
         rolled back from v2 to v1, v1 failed, and the service is now returning to v2, on which it
@@ -572,7 +572,7 @@ class SecretVersion:
     aside_for = quarantine_for  # released name
 
     def block_for(self, service_id: str) -> BlockedRollout | None:
-        """Return the record that the rollout to a service was blocked before any task started.
+        """Return the record that the rollout to a service is blocked (``BlockedRollout``).
 
         Return None if it is not blocked, or is being retried.
         """
@@ -594,7 +594,8 @@ class SecretVersion:
     def failed_or_blocked_at(self, service_id: str) -> str | None:
         """Return when the rollout to a service failed or was blocked, RFC 3339.
 
-        Return None if neither happened, or once the rollout is retried.
+        Return None if neither happened, after the command ``retry``, and while a blocked rollout is
+        being retried.
         """
         quarantine = self.quarantine_for(service_id)
         if quarantine and quarantine.by in FAILURE_CAUSES:

@@ -187,7 +187,8 @@ class _VersionResolver:
         """Return the newest version whose content equals the Docker secrets that a service has.
 
         That version's ``unchanged`` label lists them as having its content, so the service needs no
-        update. The result is None if there is no such version, or if the service is not known to
+        update. A version does not count if it is quarantined for the service, or being rolled out
+        to it. The result is None if there is no such version, or if the service is not known to
         work on the Docker secrets that it has.
         """
         own = (

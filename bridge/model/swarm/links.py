@@ -258,8 +258,9 @@ class LinkIndex:
     def _shared_keys(self, secret: Key, at_rest: AtRest | None, linking: set[Key]) -> set[Key]:
         """Return a secret's keys if its other services can be left out of a group; else no keys.
 
-        They can if no bridge manages the secret. They also can if many services use it, and
-        ``at_rest`` returns True for it and for each secret that is linked to it.
+        They can if no bridge manages the secret, or any object that shares a key with it. They also
+        can if many services use it, and ``at_rest`` returns True for it and for each secret that is
+        linked to it other than by a service.
 
         Args:
             linking: A cache of the keys whose services cannot be left out, to which this call adds.

@@ -64,7 +64,7 @@ def why_unschedulable(
 
 
 def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> Unschedulable | None:
-    """Return why a global service cannot be updated if it has tasks on paused nodes; else None.
+    """Return why a global service with tasks on paused nodes cannot be fully updated; else None.
 
     Swarm's update skips those nodes, so a rollout would leave two versions running.
     """

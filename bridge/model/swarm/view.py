@@ -310,7 +310,7 @@ class SwarmView:
 
     @cached_property
     def orphaned_parts(self) -> tuple[DockerSecret, ...]:
-        """The Docker secrets that hold a file of a version that does not exist, of any instance.
+        """The Docker secrets that hold an extra file but that no version lists, of any instance.
 
         A version with several files has one Docker secret for each. A crash while they are created
         can leave some behind.
