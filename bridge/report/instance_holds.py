@@ -12,14 +12,20 @@ from bridge.report.next_step import next_step
 def unshown_instance_holds(
     conditions: Collection[Condition], holds: Iterable[Hold]
 ) -> Iterator[Hold]:
-    """Yield the holds on all secrets that need an operator, unless a condition shows them."""
+    """Yield the holds that apply to the whole instance and need an operator.
+
+    A hold is left out if one of ``conditions`` already shows the same reason and message.
+    """
     for hold in _instance_holds(holds):
         if not any((c.reason, c.message) == (hold.reason, hold.message) for c in conditions):
             yield hold
 
 
 def condition_of_instance(hold: Hold) -> Condition:
-    """Wrap a hold on all secrets in a nameless condition, so that it is shown like a secret."""
+    """Turn a hold that applies to the whole instance into a condition with an empty name.
+
+    The code that displays secrets can then display this hold too.
+    """
     return Condition(
         name="",
         state=State.HELD,
@@ -31,7 +37,7 @@ def condition_of_instance(hold: Hold) -> Condition:
 
 
 def instance_holds_json(holds: Iterable[Hold]) -> dict[str, list[dict[str, str]]]:
-    """Return the JSON key ``holds``, which lists the holds on all secrets that need an operator."""
+    """Return ``{"holds": [...]}`` with the holds of the whole instance that need an operator."""
     conditions = map(condition_of_instance, _instance_holds(holds))
     entries = [
         {"reason": str(c.reason), "message": c.message, "to_do": next_step(c)} for c in conditions

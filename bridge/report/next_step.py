@@ -19,8 +19,8 @@ def next_step(
 ) -> str:
     """Return the "To do" text for a secret; empty if there is nothing to do.
 
-    The text has the steps, any pause that would hold them up, and when the credential in use
-    expires.
+    The text lists the operator's steps. It also mentions a pause that would delay their effect, and
+    says when the credential in use expires.
 
     Args:
         name: The name or placeholder for the secret in commands; by default the secret's name.
@@ -34,7 +34,11 @@ def next_step(
 def step_sentences(
     condition: Condition, *, name: str = "", service: str | None = None, cause: Reason | None = None
 ) -> list[str]:
-    """Return one sentence for each step of ``next_step``, without the deadline."""
+    """Return a sentence for each step that an operator should take about a secret.
+
+    Unlike ``next_step``, which takes the same arguments, it does not add when the credential
+    expires.
+    """
     if service is None:
         service = sole_affected_service(condition, cause or condition.root_reason)
     steps = advice_steps_for(condition, cause, service=service)
@@ -72,9 +76,10 @@ def sole_affected_service(condition: Condition, cause: Reason) -> str:
 
 
 def with_deadline(step: str, condition: Condition) -> str:
-    """Append to a step when the credential in use expires, or that it is invalid already.
+    """Append a sentence on the expiry of the credential in use to the advice in ``step``.
 
-    An empty step stays empty, and a step without a deadline is unchanged.
+    The sentence says when the credential expires, or that it is invalid already. Nothing is
+    appended if ``step`` is empty, or if the condition has no deadline.
     """
     if step and condition.has_lost_credential:
         return f"{step}. This is urgent: the credential in use is no longer valid"
@@ -84,5 +89,8 @@ def with_deadline(step: str, condition: Condition) -> str:
 
 
 def step_for_unchecked(condition: Condition, *, name: str = "") -> str:
-    """Return what to do so that ``precheck`` checks the credential in use; may be empty."""
+    """Return advice for a secret whose ``precheck`` setting does not test the credential in use.
+
+    The advice says how to get the credential tested. It is empty if there is nothing to do.
+    """
     return format_steps(steps_for_unchecked(condition), name or condition.name)

@@ -12,7 +12,7 @@ _STARTED_DURING_OUTAGE = (
 
 
 def describe_outage(outage: Outage) -> str:
-    """Return text on when the swarm must be back, and whether the bridge still renews leases."""
+    """Describe a swarm outage: when the first credential expires, and whether renewals go on."""
     if not outage.informed:
         return _STARTED_DURING_OUTAGE
     deadlines = outage.deadlines

@@ -15,7 +15,9 @@ from bridge.report.next_step import next_step
 def remedy(
     reason: Reason, secret: str, service: str = "", *, kind: str, configured: Iterable[Setting] = ()
 ) -> str:
-    """Return the remedy, with this secret's name in its commands; empty if there is none.
+    """Return what an operator should do about a reason; empty if there is nothing to do.
+
+    The commands in the text have the secret's name filled in.
 
     Args:
         service: Name of the affected service; empty if there is none, or several.

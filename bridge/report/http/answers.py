@@ -24,8 +24,9 @@ class BridgeState:
         now: Seconds since the epoch.
         vitals: The bridge's latest heartbeat.
         age: Seconds since that heartbeat.
-        report: The latest cycle; None until the first one has finished.
-        seen: The latest cycle as the leader; None if there was none, or if another bridge leads.
+        report: The report of the latest cycle; None until the first cycle has finished.
+        seen: The report of the latest cycle in which this bridge led; None if there was none, or if
+            another bridge leads.
         refused: The errors of the latest configuration, which was therefore not applied.
         query: The request's query string, undecoded and without the ``?``.
         accept: The request's ``Accept`` header.
@@ -46,8 +47,8 @@ class BridgeState:
     def cycle_error(self) -> str:
         """The error message of the latest cycle; empty if that cycle succeeded.
 
-        During an outage of the swarm a cycle may hang, so the message then comes from the
-        heartbeat.
+        While the swarm is unreachable, a cycle may hang and never deliver its error. The message is
+        then taken from the bridge's heartbeat.
         """
         if self.vitals.outage:
             return self.vitals.trouble

@@ -39,11 +39,11 @@ def livez(bridge_state: BridgeState) -> HttpResponse:
 
 
 def readyz(bridge_state: BridgeState) -> HttpResponse:
-    """Report whether rotations work, with the reasons if they do not.
+    """Answer the readiness probe: report whether rotations work, and if not, why.
 
-    A bridge is ready if its configuration is the one in the file, it has read the swarm, it leads
-    or stands by, it has read Vault or knows that Vault is unavailable, and no secret needs an
-    operator, see ``failures``. A standby reports only about itself.
+    A bridge is ready if all of this is true: it runs with the configuration that is in the file, it
+    has read the swarm, it leads or stands by, it has read Vault or knows that Vault is unavailable,
+    and no secret has a problem that needs an operator. A standby reports only about itself.
     """
     reasons = list(_unready_reasons(bridge_state))
     notes = list(_notes(bridge_state.seen))
@@ -136,9 +136,10 @@ def _is_first_read(report: CycleReport) -> bool:
 
 
 def _notes(report: CycleReport | None) -> Iterator[str]:
-    """Yield Vault's error, if any, as a note that leaves the bridge ready.
+    """Yield Vault's error message, if any, as a note for the answer of the readiness probe.
 
-    Neither a restart nor another bridge would solve a problem of Vault.
+    The bridge still counts as ready, because neither a restart nor another bridge would solve a
+    problem of Vault.
     """
     if report is not None and report.world is not None and not _is_first_read(report):
         vault_error = vault_problem_message(report.world.vault)
@@ -147,10 +148,10 @@ def _notes(report: CycleReport | None) -> Iterator[str]:
 
 
 def failures(report: CycleReport) -> Iterator[str]:
-    """Yield each problem that needs an operator once, without values or lease ids.
+    """Yield one message for each problem that needs an operator, without values or lease ids.
 
-    That is every hold and every failure, except holds that an operator requested, services
-    that are not deployed yet, and an unavailable Vault.
+    Every hold and every failure is such a problem, with three exceptions: a hold that an operator
+    asked for, a service that is not deployed yet, and an unavailable Vault.
     """
     if report.plan is None:
         return

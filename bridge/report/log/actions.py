@@ -101,7 +101,7 @@ class ActionLog:
 
 
 def event_of(action: Action) -> Event:
-    """Return the event for an action that was carried out."""
+    """Return the log event that reports a completed action."""
     match action:
         case CreateSecret():
             return Event.MIRRORED
@@ -150,7 +150,9 @@ class ActionSubject:
 
 
 def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[ActionSubject, ...]:
-    """Return a subject for each secret that an action concerns, and always at least one subject.
+    """Return the secret, service and version that an action concerns, once for each secret.
+
+    The result is never empty, so that every action gets a log line.
 
     Args:
         view: The swarm from which the action was planned; None if unknown.

@@ -57,8 +57,10 @@ def brief_formatter(
 
     Args:
         kinds: Source type by secret name, see ``DesiredSecret.kind``.
-        table: Whether a table of all secrets follows at the end.
-        configured: The settings that each secret has already. No remedy suggests those.
+        table: Whether the command ends by printing a table of all secrets. Events that this table
+            shows are then suppressed.
+        configured: The settings that each secret already has, so that the advice does not suggest
+            adding them.
     """
     hidden = _IN_LIVE_LINES | _IN_TABLE if table else _IN_LIVE_LINES
     last_by_secret: dict[str, str] = {}

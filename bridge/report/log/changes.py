@@ -57,7 +57,10 @@ class StateLog:
         self._rotations: dict[str, str] = {}
 
     def mark_as_logged(self, outcome: Outcome) -> None:
-        """Record a refusal that was logged already, so that its hold is not logged again."""
+        """Remember that the refusal of an action has been logged.
+
+        The secret will be held for the same reason, and that hold then gets no second log line.
+        """
         if outcome.verdict and (secret := getattr(outcome.action, "secret", "")):
             self._held.add((secret, "", str(outcome.verdict.reason)))
 
@@ -85,7 +88,10 @@ class StateLog:
     tell = log_changes  # released name
 
     def _forget_removed(self, conditions: Collection[Condition]) -> None:
-        """Forget the secrets that are gone, or a tree with changing paths would leak memory."""
+        """Drop the remembered state of secrets that no longer exist.
+
+        Otherwise a tree whose paths come and go would leak memory.
+        """
         if len(self._logged) <= len(conditions):
             return
         for name in self._logged.keys() - {condition.name for condition in conditions}:

@@ -38,7 +38,7 @@ class Metric:
 
     @property
     def full_name(self) -> str:
-        """The name with the prefix."""
+        """The metric's name as it is exported, with the prefix that all metrics share."""
         return PREFIX + self.name
 
     full = full_name  # released name

@@ -110,9 +110,10 @@ class Metrics:
             self._lags.clear()
 
     def _count_completed(self, outcome: Outcome, report: CycleReport) -> None:
-        """Update the metrics of rolls and rotation lag for a completed action.
+        """Update the metrics on rollouts and on the delay of rotations for a completed action.
 
-        A re-created version has no lag to record: it was first mirrored long ago.
+        The delay counts from when Vault created the version. None is recorded for a Docker secret
+        that was created again, because its version was first mirrored long ago.
         """
         match outcome.action:
             case CreateSecret() as create if not outcome.message and REMADE not in create.labels:
@@ -235,7 +236,7 @@ class Metrics:
 
 @dataclass(frozen=True, slots=True)
 class _Families:
-    """A registry of ready-made metric families, as ``generate_latest`` expects it."""
+    """A minimal Prometheus registry that hands already built metrics to ``generate_latest``."""
 
     families: Iterable[Any]
 
@@ -244,7 +245,7 @@ class _Families:
 
 
 def _exposition(families: Iterable[Any], content_type: str) -> bytes:
-    """Serialize metrics, without OpenMetrics' trailer."""
+    """Serialize metrics for a scrape, without the ``# EOF`` line that ends OpenMetrics text."""
     registry = _Families(families)
     if content_type == OPEN_METRICS:
         text: bytes = openmetrics.generate_latest(registry)  # type: ignore[no-untyped-call]
@@ -253,7 +254,10 @@ def _exposition(families: Iterable[Any], content_type: str) -> bytes:
 
 
 def _exemplar(rotation: str) -> dict[str, str]:
-    """Return the labels that link a measurement to its rotation in the log and the evidence."""
+    """Return the labels of a Prometheus exemplar, which name the rotation that was measured.
+
+    The log and the evidence use the same name for the rotation.
+    """
     return {"rotation": rotation}
 
 

@@ -24,7 +24,10 @@ from bridge.report.metrics.definitions import Metric
 
 @dataclass(frozen=True, slots=True)
 class Lag:
-    """The time that one version took to reach each stage, as far as this process measured it.
+    """How long after its creation in Vault a version reached each stage of its rotation.
+
+    The stages are: mirrored, on its first task, and on all tasks. Only those that this process has
+    measured are present.
 
     Attributes:
         rotation: Name of the version's rotation.
@@ -40,7 +43,10 @@ Lags = Mapping[str, Lag]
 
 
 def gauge(metric: Metric, *samples: tuple[tuple[str, ...], float | None]) -> GaugeMetricFamily:
-    """Return a gauge from pairs of label values and a value; a value of None is omitted."""
+    """Build a Prometheus gauge from samples, each a pair of label values and a number.
+
+    A sample whose number is None is left out.
+    """
     family = GaugeMetricFamily(metric.full_name, metric.text, labels=metric.labels)
     for labels, value in samples:
         if value is not None:
@@ -133,10 +139,11 @@ def _version_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFa
 def _lag_samples(
     instance: str, swarm: SwarmView, conditions: tuple[Condition, ...], lags: Lags
 ) -> Iterator[tuple[tuple[str, ...], float]]:
-    """Yield the seconds that each secret's current version took to reach each stage.
+    """Yield for each secret how many seconds its current version took to reach each stage.
 
-    The lag until mirroring comes from the Docker secret's creation time, so it survives a restart.
-    The later stages are known only if this process measured them.
+    The stages are: mirrored, on its first task, and on all tasks. The first is computed from the
+    Docker secret's creation time, so it survives a restart. The others are known only if this
+    process measured them.
     """
     for condition in conditions:
         versions = swarm.versions_of(instance, condition.name)

@@ -155,11 +155,11 @@ def _remedy_lines(
 
 
 def _step(reason: Reason, secret: str, name: str, service: str, facts: CycleFacts) -> str:
-    """Return what to do about one secret's problem with the given reason.
+    """Return the advice for a notification about one secret's problem.
 
-    If the secret's condition has that reason or cause, the result is the secret's own next step.
-    That is also so for an expiring lease with a known cause. Otherwise it is the remedy for
-    ``reason``.
+    If ``reason`` is the reason or cause of the secret's condition, the advice is the "To do" text
+    that ``status`` shows. That also applies to an expiring lease whose cause is known. Otherwise
+    the advice is the remedy for ``reason`` itself.
     """
     condition = facts.conditions.get(secret)
     if condition is None:

@@ -153,11 +153,15 @@ def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
 
 
 def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, str]:
-    """Return the problems that an outage of the swarm causes.
+    """Return the problems to notify about while the swarm is unreachable, with their descriptions.
 
-    An outage is always a hold, which is reported only after ``held_after``. If a credential expires
-    soon, or the expiry times are unknown, it is also a danger to leases, which is reported at once.
-    The danger only waits out a leader election among the managers, if the deadline allows that.
+    There is always a problem with the topic ``HELD``. A receiver gets it only after the delay in
+    its ``held_after`` setting.
+
+    If a credential expires soon, or the expiry times are unknown, there is a second problem with
+    the topic ``LEASE_DANGER``, which is sent at once. The managers may just be electing a leader,
+    so this problem is left out until the outage has lasted longer than an election, unless a
+    credential would expire sooner than that.
     """
     description = f"{error}. {describe_outage(outage)}"
     problems = {Problem(ProblemSubject(Topic.HELD, "", ""), SWARM_UNAVAILABLE): description}
@@ -172,10 +176,11 @@ def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, st
 
 
 def _hold_problems(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Problem, str], ...]:
-    """Return a problem and its message for each hold that needs an operator, or lease in danger.
+    """Return a problem and its message for each hold that needs an operator.
 
-    Holds that ``failed`` covers are left out. If many paths vanish from Vault at once, they all get
-    the cause ``ManyMissing``, and thus one notification.
+    Warnings that a lease is in danger are included too. A hold is left out if it only results from
+    one of the failures in ``failed``, which have their own notification. If many paths vanish from
+    Vault at once, they all get the cause ``ManyMissing``, and thus one notification.
     """
     failing = {(problem.place.secret, problem.place.service) for problem in failed}
     holds = [h for h in plan.holds if not (h.waits or _is_reported_as_failure(h, failing))]
@@ -214,10 +219,13 @@ def _service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
 
 
 def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:
-    """Return whether the notification of a failed roll covers a hold, which then needs none.
+    """Return whether a hold needs no notification, because a failed rollout already has one.
 
     That is so if the held service itself has failed, or is held because the version failed on
-    another service. An expiring lease is never covered.
+    another service. A hold for an expiring lease always needs its own notification.
+
+    Args:
+        failing: The names of the secret and the service of each failed rollout.
     """
     if hold.reason == Reason.LEASE_ENDING:
         return False  # the failure does not name the deadline

@@ -53,8 +53,10 @@ class ReceiverState:
         words: The description of each current problem.
         old: Inherited problems, which existed when this process became the leader.
         told: Problems that were reported, or whose message is queued.
-        presumed: The inherited problems in ``told`` that are only presumed to be reported.
-        over: When each reported subject recovered, until the recovery is reported.
+        presumed: The inherited problems in ``told`` that this process did not report itself. It
+            assumes that the previous leader did.
+        over: When each reported problem's secret or service recovered. An entry stays until the
+            recovery is reported.
         sent: When the last message for each event and cause was sent.
         happened: One-off events that are not reported yet.
         partly_recovered: Whether problems were still open at the last *recovered* message, so that
@@ -112,10 +114,10 @@ def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
 
 
 def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: CycleFacts) -> ReceiverState:
-    """Mark the current problems as inherited, because this process has just become the leader.
+    """Return the receiver's state for a process that has just become the leader.
 
-    A credential that no longer works counts as inherited too, if its replacement is being rolled
-    out.
+    All current problems are marked as inherited, since the previous leader may have reported them
+    already. So is a credential that no longer works, if its replacement is being rolled out.
     """
     inherited = set(state.since)
     for name in _secrets_with_lost_credential(facts) & facts.rolling:
@@ -194,10 +196,11 @@ def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
 
 
 def _record_resolved(state: ReceiverState, rolling: Collection[str], at: float) -> ReceiverState:
-    """Record when each secret or service with a reported problem has recovered.
+    """Record the time at which each secret or service with a reported problem has recovered.
 
-    A secret that is still rolling has not recovered yet, unless the cause affected all secrets. A
-    recovery is dropped if a problem returns before the recovery was reported.
+    A secret in ``rolling`` is still being rolled out, and does not count as recovered yet, unless
+    its problem was one of all secrets, such as an outage. If a problem returns before its recovery
+    was reported, the recovery is forgotten.
     """
     present = {problem.place for problem in state.since}
     resolved = {subject: since for subject, since in state.over.items() if subject not in present}
@@ -267,10 +270,10 @@ def _notify_recoveries(
 
 
 def _subjects_with_open_incident(receiver: Receiver, state: ReceiverState) -> set[ProblemSubject]:
-    """Return the secrets and services for which the receiver's incident must stay open.
+    """Return the secrets and services that still have a problem, as far as a receiver knows.
 
-    Their problem is reported already, is about to be reported, or was inherited from the previous
-    leader.
+    While there are any, the incident in a paging service must not be closed. A problem counts if it
+    was reported, is about to be reported, or existed before this process became the leader.
     """
     pending = (
         problem
@@ -319,7 +322,10 @@ def _notify_one_off_events(
 
 
 def _with_incidents(state: ReceiverState, one_off_events: Iterable[OneOffEvent]) -> ReceiverState:
-    """Record one-off events as reported problems, so that *recovered* follows them."""
+    """Record one-off events as if they were reported problems.
+
+    The receiver then gets a *recovered* message for them later, as it does for lasting problems.
+    """
     opened = {
         Problem(ProblemSubject(each.event, each.secret, ""), each.cause) for each in one_off_events
     }

@@ -109,6 +109,6 @@ def read_query(text: str) -> Query:
 
 
 def matching(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
-    """Return the rows that contain every word of the search, ignoring the filter by section."""
+    """Return the rows that contain every search word of the query, whatever their section."""
     words = query.text.lower().split()
     return tuple(row for row in rows if all(word in row.search_text for word in words))

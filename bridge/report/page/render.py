@@ -77,13 +77,13 @@ def _hash(text: str) -> str:
 
 @cache
 def _resource(name: str) -> str:
-    """Return the content of a file in this package, stripped as it is embedded in the page."""
+    """Return the text of a file in this package, without leading and trailing white space."""
     text = resources.files("bridge.report.page").joinpath(name).read_text(encoding="utf-8")
     return text.strip()
 
 
 def _unindented(name: str) -> str:
-    """Return a template without its indentation, which each of a thousand rows would repeat."""
+    """Read a template and remove its indentation, which would otherwise enlarge every row."""
     return re.sub(r"^ +", "", _resource(name), flags=re.MULTILINE)
 
 

@@ -172,7 +172,7 @@ def _axis(times: Sequence[float], left: float) -> Axis:
 
 
 def _lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Lane:
-    """Draw a version's lifetime in three segments: created, rolling and good."""
+    """Return a version's row in the timeline, with a bar for each phase: created, rolling, good."""
     last = rotation.ended or now
     rolled = rotation.begun or rotation.good or last
     good = rotation.good or last
@@ -187,7 +187,10 @@ def _lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Lane:
 
 
 def _band(overlap: Span, index: int, axis: Axis, now: float) -> OverlapBand:
-    """Draw an overlap across the lanes of the newer version and the older one below it."""
+    """Return the timeline's box for a period in which two versions were both valid or in use.
+
+    The box covers the row of the newer version, at ``index``, and that of the older one below it.
+    """
     left, right = axis(overlap.since), axis(overlap.until or now)
     return OverlapBand(
         x=round(left, 1),
@@ -199,7 +202,10 @@ def _band(overlap: Span, index: int, axis: Axis, now: float) -> OverlapBand:
 
 
 def _ticks(creations: Sequence[float], axis: Axis, now: float) -> tuple[Tick, ...]:
-    """Label the versions' creation times from now backwards, skipping labels that would overlap."""
+    """Return the labels of the time axis: "now", and the times at which versions were created.
+
+    They are placed from right to left, and a label that would overlap its neighbour is skipped.
+    """
     ticks = [Tick(_RIGHT, "now", "end")]
     for time in reversed(creations):
         x = axis(time)

@@ -58,7 +58,7 @@ class RowContext:
 
     @classmethod
     def of(cls, bridge_state: BridgeState) -> RowContext | None:
-        """Return the context from this bridge's latest cycle as the leader; None without one."""
+        """Build the context from the latest cycle in which this bridge led; None without one."""
         world = bridge_state.seen.world if bridge_state.seen else None
         if world is None:
             return None
@@ -284,7 +284,7 @@ def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
 
 
 def _full_duration(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
-    """Return the seconds that a full lifetime bar stands for; 0 if unknown."""
+    """Return a credential's whole lifetime in seconds, to scale its progress bar; 0 if unknown."""
     if lease.static:
         created = parse_seconds(version.identity.created)
         return (lease.lease_ends or 0.0) - created if created else 0.0

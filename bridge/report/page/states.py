@@ -28,12 +28,12 @@ _STATES: dict[str, str] = {
 
 
 def plain_reason(reason: str) -> str:
-    """Return a reason's plain phrase, such as "Updating", or its name if it has no phrase."""
+    """Return the everyday words for a reason code, such as "Updating", or else the code itself."""
     return _PROGRESS.get(reason, reason)
 
 
 def has_no_plain_phrase(reason: str) -> bool:
-    """Return whether a reason has no plain phrase, so that the page also shows its name."""
+    """Return whether the page has no everyday words for a reason code, and so shows the code."""
     return reason not in _PROGRESS
 
 

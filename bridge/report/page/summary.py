@@ -75,8 +75,9 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
 def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
     """Return the headline that counts the secrets, such as "3 of 5 secrets are current".
 
-    Each secret counts once, by its section, so that the figures match those of the page's filters.
-    If Vault cannot be used, the headline says that instead, and the counts follow below it.
+    Each secret is counted under the section of the page that shows it, so that the figures match
+    those of the page's filters. If Vault cannot be used, the headline says that instead, and the
+    counts follow below it.
     """
     counts = Counter(row.standing for row in rows)
     if leader_report.world is not None and vault_problem_message(leader_report.world.vault):

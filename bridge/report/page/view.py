@@ -155,7 +155,7 @@ class Rotation:
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """A bar in a timeline's lane, for one phase of a version; ``look`` is its CSS class."""
+    """A bar in the timeline for one phase of a version's life; ``look`` is its CSS class."""
 
     x: float
     width: float
@@ -374,7 +374,7 @@ class PageView:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceLine:
-    """Superseded by ``ServiceDetails``."""
+    """A service on the status page, in the form of earlier releases. Use ``ServiceDetails``."""
 
     name: str
     state: State
@@ -389,7 +389,7 @@ class ServiceLine:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Lease:
-    """Superseded by ``LeaseCondition``."""
+    """A lease on the status page, in the form of earlier releases. Use ``LeaseCondition``."""
 
     version: int
     static: bool
@@ -412,7 +412,7 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class Dot:
-    """Superseded by ``ServiceCondition``."""
+    """A service's name and state, in the form of earlier releases. Use ``ServiceCondition``."""
 
     name: str
     state: State

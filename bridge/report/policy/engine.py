@@ -59,7 +59,7 @@ backend engine
 
 
 def haproxy_config(listen: str = PROXY_SOCKET, engine: str = ENGINE_SOCKET) -> str:
-    """Return a complete configuration of HAProxy.
+    """Return an HAProxy configuration that passes on only the Docker API calls the bridge needs.
 
     Args:
         listen: The Unix socket that the bridge connects to.
@@ -82,7 +82,7 @@ def _rule(right: EngineRight) -> Iterator[str]:
 
 
 def engine_calls_table() -> Iterator[str]:
-    """Yield the lines of a Markdown table of the permitted calls."""
+    """Yield the lines of a Markdown table of the Docker API calls that the bridge may make."""
     yield "| call | query | needed to |"
     yield "| --- | --- | --- |"
     for right in RIGHTS:
@@ -92,7 +92,10 @@ def engine_calls_table() -> Iterator[str]:
 
 
 def rights_json() -> list[dict[str, Any]]:
-    """Return the permitted calls as JSON; ``pattern`` matches the whole path with its query."""
+    """Return the Docker API calls that the bridge may make, as JSON.
+
+    Each call's ``pattern`` is a regular expression for the whole URL path, including its query.
+    """
     return [
         {
             "method": right.method,

@@ -30,13 +30,16 @@ class InexpressiblePolicy(BridgeError):
 
 
 def policy_text(header: Iterable[str], rules: Iterable[Rule]) -> str:
-    """Return rules as HCL, below comment lines. Raises ``InexpressiblePolicy``."""
+    """Return a Vault policy in HCL, with the lines of ``header`` as comments at the top.
+
+    Raises ``InexpressiblePolicy`` if a rule cannot be written in HCL.
+    """
     lines = (*map(encode.comment, header), *_lines(tuple(rules)))
     return "".join(f"{line}\n" for line in lines)
 
 
 def split_into_policies(rules: tuple[Rule, ...]) -> list[list[Rule]]:
-    """Return the rules in their order, in groups that each fit a policy.
+    """Split the rules into groups that are each small enough for one Vault policy, in order.
 
     Raises ``InexpressiblePolicy``.
     """
@@ -96,7 +99,7 @@ class VaultWrite:
 
 
 def _tokens(hcl: str) -> list[str]:
-    """Return a policy's strings and other characters, without comments and white space."""
+    """Split HCL into quoted strings and other characters, dropping comments and white space."""
     return [token for token in _TOKEN.findall(hcl) if not token.startswith("#")]
 
 

@@ -28,7 +28,9 @@ _ROLE_PATHS = re.compile(r".+/(roles?|static-roles|issuer)/[^/]+|sys/mounts/.+/t
 def still_needed_rules(
     desired: Desired, vault: VaultSettings, swarm: SwarmView
 ) -> dict[str, tuple[Rule, ...]]:
-    """Return the rules that existing credentials need, but the configuration's policy lacks.
+    """Return the Vault policy rules that only credentials from an earlier configuration need.
+
+    These credentials still exist, but the policy for the present configuration lacks their rules.
 
     The keys are the names of the Docker secrets that hold those credentials.
     """

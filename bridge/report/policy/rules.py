@@ -34,15 +34,15 @@ def custody_policy_name(vault: VaultSettings) -> str:
 
 
 def pipeline_policy_name(vault: VaultSettings) -> str:
-    """Return the name of the policy of a pipeline that writes leased credentials into KV."""
+    """Return the policy name for a job, as in CI, that writes leased credentials to KV."""
     return f"{vault.policy}-{PIPELINE}"
 
 
 def own_token_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
-    """Return the rules for the bridge's own token.
+    """Return the policy rules that let the bridge look up, renew and revoke its own token.
 
-    Vault's ``default`` policy contains all but the last; a role without that policy needs them
-    here.
+    Vault's ``default`` policy grants these rights too, but a role may lack that policy. It does not
+    grant the lookup of the AppRole's secret id, which is the last rule for that login method.
 
     Args:
         role: Name of the AppRole that the bridge has logged in as, if it is known.
@@ -101,7 +101,7 @@ def signing_rules(vault: VaultSettings) -> tuple[Rule, ...]:
 
 
 def trigger_rules(vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the rule for reading ``poll.trigger``, if there is a trigger."""
+    """Return the policy rule for reading the KV path in ``poll.trigger``; none if that is unset."""
     if vault.trigger is None:
         return ()
     path = f"{vault.trigger.mount}/data/{vault.trigger.path}"
@@ -114,7 +114,10 @@ _TOKEN_TUNING = Rule(
 
 
 def token_role_rule(vault: VaultSettings) -> Rule | None:
-    """Return the rule with which `check` reads the custody token role; None if there is no role."""
+    """Return the policy rule that lets ``vault-bridge check`` read the role of custody tokens.
+
+    The result is None if custody tokens are not used.
+    """
     if vault.custody is None:
         return None
     return Rule(_token_role(vault).path, ("read",), "let `vault-bridge check` read the token role")
@@ -161,7 +164,7 @@ def all_bridge_rules(
     """Return all policy rules that the bridge's token needs, without duplicates.
 
     Args:
-        kept: Further rules, for credentials in the swarm: see ``still_needed_rules``.
+        kept: Further rules, which existing credentials from an earlier configuration still need.
     """
     secrets = {secret.source for secret in desired.secrets}
     secrets.update(tree.place for tree in desired.trees)
@@ -291,10 +294,11 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
 
 
 def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the policy for a pipeline that writes leased credentials into KV; may be empty.
+    """Return the policy for an external job, such as CI, that writes leased credentials to KV.
 
-    With it, the pipeline can neither read the path nor create a credential directly: each
-    credential is created with a custody token.
+    The job can neither read the KV path nor create a credential with its own token: it must create
+    a custody token for each credential. The result is empty if no secret gets its lease this way,
+    or if custody tokens are not used.
     """
     leased = [secret for secret in desired.secrets if secret.content.lease]
     if not leased or vault.custody is None:

@@ -60,7 +60,7 @@ checked() {
 
 
 def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
-    """Return the script, for somebody to review and then run.
+    """Return a shell script that sets up Vault for the bridge, to be reviewed and then run.
 
     It contains the policies, so that exactly the reviewed text is written. With AppRole it enables
     the method if it is missing. It creates no secret id. Raises ``InexpressiblePolicy``.
@@ -97,10 +97,10 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
 
 
 def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
-    """Yield the path of each role that the script writes, with the arguments for ``check_role``.
+    """Yield the path of each Vault role that the setup script writes, and what to check in it.
 
-    The arguments are one string: the role's field that lists policies, and the policy that it must
-    list.
+    The second item holds the arguments for the script's shell function ``check_role``: the role's
+    field that lists policies, and the policy that it must list, as in ``token_policies NAME``.
     """
     if vault.custody and credential_issuing_rules(desired):
         path = f"auth/token/roles/{vault.custody.token_role}"
@@ -126,9 +126,10 @@ def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iter
 
 
 def shared_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
-    """Yield script comments on how to keep the default policy name, if the bridge has that now.
+    """Yield comments for the setup script that tell an existing bridge how to keep its policy name.
 
-    They appear only if the policy is named after the instance, and that name is not the default.
+    They are needed only if the script names the policy after the instance, and that differs from
+    the default name, which an existing installation may be using.
     """
     if vault.policy == name_in_vault(instance) != DEFAULT_NAME_IN_VAULT:
         yield (

@@ -81,7 +81,7 @@ def next_deploy_restarts(name: str, swarm: SwarmView, instance: str) -> list[str
 
 
 def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dict[str, Any]:
-    """Return the result of ``status_json`` with the key ``aliases`` in each secret."""
+    """Add each secret's aliases to the output of ``status --json``, under the key ``aliases``."""
     secrets = []
     for secret in status["secrets"]:
         lines = alias_lines(secret["name"], swarm, instance)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def exit_code(plan: Plan | Forecast) -> Exit:
-    """Return the highest exit code that applies to the holds and failures."""
+    """Return a command's exit code for a plan: the highest code of any hold or failure in it."""
     if not isinstance(plan, Plan):
         failures = (service.reason for _, service in plan.failed)
         return _highest_code(_without_hand_made_holds(plan.holds), failures)
@@ -63,7 +63,7 @@ def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
 
     Args:
         name: Name of the secret; empty for all. Holds on all secrets always count.
-        back: Whether the command was ``rollback``.
+        back: Whether the command was ``rollback``. Only services that did not roll back count then.
     """
     conditions = tuple(c for c in plan.conditions if name in ("", c.name))
     names = {"", *(condition.name for condition in conditions)}
@@ -79,7 +79,7 @@ def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
 
 
 def _without_rolled_back(condition: Condition) -> Condition:
-    """Return the condition with only the services that failed to roll back, or are held from it."""
+    """Return the condition with only the services whose rollback has failed or is held."""
     services = (s for s in condition.services if s.state in (State.HELD, State.DEGRADED))
     expected = (Reason.SET_ASIDE, Reason.HAND_MADE_IN_USE)
     remaining = tuple(service for service in services if service.reason not in expected)

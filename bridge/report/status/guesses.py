@@ -13,9 +13,10 @@ from bridge.report.vault_status.obstacles import guessed_worker_notes
 def guessed_worker_warnings(
     conditions: Iterable[Condition], desired: Desired, swarm: SwarmView
 ) -> Iterator[str]:
-    """Yield a warning for each service that is only guessed to be a worker, as ``wait`` does.
+    """Yield a warning for each service that the bridge treats as a worker only by a guess.
 
-    Only secrets with unused versions are covered, since somebody might revoke those values.
+    If the guess is wrong, the service's exits with 0 may be failures. The warning is given only for
+    secrets with unused versions, since somebody might revoke those values. ``wait`` warns likewise.
     """
     if not desired.rollout.guesses_workers:
         return

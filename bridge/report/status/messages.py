@@ -125,8 +125,8 @@ def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> lis
 def _outranked_restore_warnings(condition: Condition) -> Iterator[_Message]:
     """Yield the warning that a deploy removed a secret's file, and the bridge put the file back.
 
-    This covers only the case in which a more important finding hides the warning in the secret's
-    condition.
+    It is yielded only if the secret's condition shows a more important problem instead. Otherwise
+    the condition's own message gives the warning.
     """
     reason = Reason.STALE_DEPLOY
     # Only a deploy that took a file away has steps of its own.
@@ -162,7 +162,7 @@ def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
 
 
 def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterator[str]:
-    """Yield the next steps of the secrets that share a message, each step once."""
+    """Yield the "To do" lines for secrets that have the same message, without repeating advice."""
     name = "NAME" if conditions[1:] else ""
     services = {service for condition in conditions for service in affected_services(condition)}
     service = services.pop() if len(services) == 1 else ""
@@ -181,10 +181,10 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
 
 
 def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
-    """Yield a message for each hold that its secret's own message does not show.
+    """Yield a message for each hold that the message of its secret's condition does not mention.
 
-    These are failed revocations and, on a degraded secret, holds of the whole secret and expiring
-    leases.
+    A failed revocation is always reported. For a secret in the state ``Degraded``, so are an
+    expiring lease and any hold that is not limited to one service.
     """
     by_name = {condition.name: condition for condition in conditions}
     for hold in holds:
@@ -227,7 +227,7 @@ def _messages(condition: Condition) -> Iterator[_Message]:
 
 
 def _without_repeats(text: str, shown: str) -> str:
-    """Return ``text`` without the sentences that ``shown`` has too, but keep its first sentence."""
+    """Remove from ``text`` the sentences that are also in ``shown``, except for its first one."""
     first, *further = text.split(". ")
     shown_sentences = shown.removesuffix(".").split(". ")
     return ". ".join(

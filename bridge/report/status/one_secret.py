@@ -254,7 +254,11 @@ def _attempt_result(attempt: RolloutAttempt) -> str:
 
 
 def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str, Any]:
-    """Return the additional keys of ``status NAME --json``: each version, and the marks."""
+    """Return the keys that ``status NAME --json`` adds for a single secret.
+
+    They list its versions, the notes that operators or the bridge have stored about it, and the
+    services that the next deploy restarts.
+    """
     versions = swarm.versions_of(instance, condition.name)
     return {
         "version_details": [

@@ -42,7 +42,9 @@ def print_leader(
     leased: bool = False,
     asked: bool = True,
 ) -> None:
-    """Print below the table which bridge rotates, and where the data comes from.
+    """Print the line below the status table that says which bridge leads, or that none does.
+
+    The line also says if Vault was not read for this output.
 
     Args:
         leased: Whether there are leases that a bridge must renew.
@@ -75,7 +77,7 @@ def print_leader(
 
 
 def print_unreachable(error: str, console: Console) -> None:
-    """Print that the command could not reach Vault, and so shows only what the leader knows."""
+    """Print that the current lease TTLs are unknown, because the command could not reach Vault."""
     console.print(
         Text(f"The current lease TTLs are unknown: Vault does not answer here ({error}).")
     )

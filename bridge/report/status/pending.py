@@ -27,10 +27,10 @@ def with_unstarted_changes(
     leader: str,
     obstacles: Mapping[str, str] | None = None,
 ) -> Plan:
-    """Return the plan as ``status`` shows it, with pending requests and any lack of a bridge.
+    """Adjust a plan for display by ``status``, which itself carries out nothing.
 
-    If no bridge runs, a rollout that needs a bridge is held. A secret with a pending request names
-    that request, and who will carry it out.
+    If no bridge runs, each rollout that needs one is shown as held. If a secret has a pending
+    request, its message names the request and says who will carry it out.
 
     Args:
         requests: Operators' pending requests, by the name of the secret.
@@ -53,7 +53,7 @@ def with_unstarted_changes(
 
 
 def _without_bridge(condition: Condition) -> Condition:
-    """Return a secret's condition with every rollout that needs a running bridge shown as held."""
+    """Mark a secret's rollouts as held if they need a bridge. Call this when no bridge runs."""
     services = tuple(map(_service_without_bridge, condition.services))
     condition = replace(condition, services=services)
     if condition.state != State.ROLLING:

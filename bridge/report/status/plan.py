@@ -195,7 +195,8 @@ def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Termin
 def _mapping_origin_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
     """Return a suffix such as " (by label)", which says why a service gets its secrets.
 
-    The usual case, a mapping in the configuration, is named only if ``verbose`` is set.
+    Usually the reason is that the configuration lists the service. That reason is named only if
+    ``verbose`` is set.
     """
     shown = [move for move in moves if verbose or move.asked_by != AskedBy.FILE]
     if not shown:
@@ -213,7 +214,10 @@ _REQUESTERS = {
 
 
 def _summed_rows(rolls: Iterable[Change]) -> Iterator[TerminalRow]:
-    """Yield one row for each change of version and wave, with the number of services per stack."""
+    """Summarize rollouts in one row for each version change and wave, instead of one per service.
+
+    Each row counts the affected services by stack.
+    """
     stacks_by_move: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for change in rolls:
         for move in change.moves:
@@ -264,7 +268,10 @@ def _notice_rows(forecast: Forecast) -> Iterator[TerminalRow]:
 def _with_steps(
     groups: Iterable[Sequence[Hold]], forecast: Forecast, mark: str, style: str = ""
 ) -> Iterator[TerminalRow]:
-    """Yield a row for each group of holds, and a "To do" row unless the same one came earlier."""
+    """Yield a row for each group of similar holds, followed by a row with its "To do" advice.
+
+    Advice that an earlier group has already shown is not repeated.
+    """
     conditions = {condition.name: condition for condition in forecast.conditions}
     given = {""}
     for alike in groups:
@@ -281,7 +288,7 @@ def _with_steps(
 
 
 def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> TerminalRow:
-    """Return the row of one hold, or of several on secrets with the same cause."""
+    """Return one output row for a single hold, or for holds of several secrets with one cause."""
     hold, names = holds[0], [hold.secret for hold in holds]
     text = f"{hold.reason}: {hold.message}"
     if len(holds) > 1:
@@ -351,7 +358,7 @@ def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
 
 
 def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
-    """Return the documented shape of ``plan --json``."""
+    """Return the JSON document that ``plan --json`` prints."""
     return {
         "actions": [
             {

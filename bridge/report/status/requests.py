@@ -16,9 +16,10 @@ MAX_ANSWERS_SHOWN = 3
 
 
 def request_lines(status: RequestsStatus | None, name: str, now: float) -> Iterator[str]:
-    """Yield a line if the bridge does not read requests in Vault, and one for each recent answer.
+    """Yield the lines of ``status`` about requests that operators have written to Vault.
 
-    With a ``name``, only the answers that concern that secret or all secrets are shown.
+    One line warns if the bridge does not read those requests. Each recent answer of the bridge gets
+    a line. With a ``name``, only answers that concern that secret or all secrets are shown.
     """
     if status is None or status.state == "Off":
         return

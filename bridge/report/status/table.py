@@ -37,7 +37,7 @@ from bridge.report.terminal.rows import (
 
 
 def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
-    """Return the documented shape of ``status --json``."""
+    """Return the JSON document that ``status --json`` prints."""
     return {
         "secrets": [
             {
@@ -137,8 +137,8 @@ def print_status(
 ) -> None:
     """Print a table with a row for each secret and service, and messages below it.
 
-    Secrets that need attention come first, and a first step follows the table. If there are many
-    secrets, a terminal omits the up-to-date ones and shows their number.
+    Secrets that need attention come first, and the first advised step for each is printed below the
+    table. If there are many secrets, a terminal shows only how many are up to date, not their rows.
 
     Args:
         holds: The plan's holds, which are shown even if the secret has a worse state.
@@ -170,9 +170,10 @@ def print_status(
 
 
 def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
-    """Yield why ``precheck`` does not check the credentials of some secrets, once for each cause.
+    """Yield lines that say why some credentials are not tested, although ``precheck`` is set.
 
-    A "To do" line follows if one of those secrets is synced and has no other next step.
+    Secrets with the same cause share a line. A "To do" line follows if one of them is ``Synced``
+    and has no other advice.
     """
     for why, alike in grouped((c.unchecked, c) for c in conditions if c.unchecked).items():
         yield f"{abbreviated_list([condition.name for condition in alike])}: {why.message}"
@@ -345,10 +346,11 @@ def _lease_left(condition: Condition, now: float) -> str:
 
 
 def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> list[str]:
-    """Return a line for each generation: its user, its earliest expiry and its next step.
+    """Return a line for each credential: its user, its earliest expiry, and the next action on it.
 
     Args:
-        limits: Add a line for each of a lease's other limits.
+        limits: Add lines that say when the lease reaches its maximum TTL, and when its custody
+            token expires.
     """
     lines: list[str] = []
     for lease in condition.leases:
@@ -376,9 +378,10 @@ def _expiry_phrase(lease: LeaseCondition) -> str:
 
 
 def lease_step_reason(lease: LeaseCondition) -> str:
-    """Return why the bridge's next action on a credential is due.
+    """Return the reason for the bridge's next action on a credential, such as replacing it.
 
-    If an expiry is the reason, the text has no time, since the credential's line already shows one.
+    If the reason is an approaching expiry, the text omits the time of that expiry, because the
+    output already shows it on the same line.
     """
     by_expiry = lease.by_expiry
     if by_expiry is None:  # a program has built the condition
@@ -389,7 +392,9 @@ def lease_step_reason(lease: LeaseCondition) -> str:
 
 
 def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
-    """Return when a lease reaches its maximum TTL and its custody token expires, each with a text.
+    """Return when a lease reaches its maximum TTL, and when its custody token expires.
+
+    Each result is a pair of a description and a time.
 
     The result is empty for a lease that is being retired.
     """
@@ -404,7 +409,10 @@ def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
 
 
 def _credential_names(lease: LeaseCondition) -> list[str]:
-    """Return the static role, serial number and user; never the lease id, which could revoke it."""
+    """Return the texts that identify a credential: its static role, serial number and user.
+
+    The lease id is never included, because it could be used to revoke the credential.
+    """
     role = [f"static role {lease.role}"] if lease.static else []
     role += [f"serial {lease.serial}"] if lease.serial else []
     return role + ([f"user {lease.user}"] if lease.user else [])

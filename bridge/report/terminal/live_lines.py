@@ -47,7 +47,10 @@ def live_lines(progress: LiveProgress, now: float, width: int, height: int) -> T
 
 
 def _waiting_lines(progress: LiveProgress) -> Iterator[str]:
-    """Yield the lines for a failed cycle, other waits and queued services, in that order."""
+    """Yield the lines of the live display that say what the command is waiting for.
+
+    The error of a failed cycle comes first, and the services that wait for their turn come last.
+    """
     if progress.trouble:
         yield f"{progress.trouble}; it is tried again"
     yield from progress.waits
@@ -69,8 +72,8 @@ def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Tex
     The most important facts come first, since a narrow terminal cuts the end of the line.
 
     Args:
-        names: Width of the name.
-        tasks: Smallest width of the counts of tasks.
+        names: Width of the column with the service's name.
+        tasks: Minimum width of the column with the task counts.
     """
     mark, style = ("~", ROLLING) if roll.ended is None else ("✓", DONE)
     if roll.back or (roll.ended is not None and not roll.well):

@@ -152,8 +152,8 @@ def _rolls(
 ) -> dict[str, RollProgress]:
     """Return the progress of each running rollout, by the name of the service.
 
-    The record of a failed rollout stays open until the service is rolled back. So the rollout and
-    its rollback are shown as one line, whose time counts from the start of the failed rollout.
+    A failed rollout counts as running until its service is rolled back. The rollout and its
+    rollback therefore share one line, whose time counts from the start of the failed rollout.
     """
     rolls: dict[str, RollProgress] = {}
     for name, conditions in services.items():
@@ -174,8 +174,8 @@ def _target_versions(
 ) -> list[SecretVersion]:
     """Return the versions that a service is being rolled to.
 
-    A secret that has left the configuration keeps its record of an unfinished rollout, so only the
-    names in ``secrets`` count.
+    Only versions of the secrets named in ``secrets`` count. A secret that was removed from the
+    configuration may still have an open rollout record, which must be ignored.
     """
     begun = [m for m in swarm.versions_rolling_to(instance, service.id) if m.secret in secrets]
     return [version for version in begun if version.id in service.secret_ids] or begun
@@ -214,9 +214,10 @@ def _roll(
 
 
 def _most_relevant(conditions: _ServiceConditions) -> ServiceCondition | None:
-    """Return a service's first condition that is ``Rolling``, or else is not ``Synced``.
+    """Pick the condition that best describes a service, which has one for each of its secrets.
 
-    A service has a condition for each of its secrets. The result is None if all are ``Synced``.
+    That is the first one in the state ``Rolling``, or else the first that is not ``Synced``. The
+    result is None if all are ``Synced``.
     """
     unsynced = (c for c in conditions.values() if c.state != State.SYNCED)
     return max(unsynced, key=lambda c: c.state == State.ROLLING, default=None)
@@ -283,7 +284,10 @@ _QUEUED = (Reason.WAITING_FOR_TURN, Reason.NEW_VERSION)
 
 
 def _other_waits(conditions: Collection[Condition], rolls: Collection[str]) -> tuple[str, ...]:
-    """Return a line for everything that is waited for, other than rolls and queued services."""
+    """Return a line for each unfinished secret or service that the display does not yet show.
+
+    Running rollouts, and services that wait for their turn, have their own lines and are left out.
+    """
     lines: dict[str, None] = {}
     for condition in conditions:
         rolling = [service for service in condition.services if service.state == State.ROLLING]
@@ -312,7 +316,7 @@ def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool =
 
     Args:
         why: Why the command exits, as a sentence.
-        planned: Whether it carried out a plan that somebody has reviewed.
+        planned: Whether the command was applying a saved plan that somebody has reviewed.
     """
     if progress.leader:
         return (

@@ -85,21 +85,25 @@ def to_do(
     holds: Collection[Reason] = (),
     requests: RequestPath | None = None,
 ) -> str:
-    """Return a secret's next steps as one text for a Vault user; empty if there are none.
+    """Return the advice on a secret for a user with access only to Vault; empty if there is none.
 
-    The text also covers those of ``holds`` that would still stop the rollout afterwards, such as a
-    pause.
+    ``holds`` are the reasons for which the secret is held. If one of them, such as a pause, would
+    still stop the rollout once the main problem is solved, the advice covers that too.
+
+    Args:
+        good: The version that ``vault kv rollback`` can restore, if any.
     """
     return VaultUserAdviser(condition, secret, good, requests).advice(holds).to_do
 
 
 @dataclass(frozen=True, slots=True)
 class VaultUserAdviser:
-    """Writes the next steps on one secret for a user who can reach Vault, but not the swarm.
+    """Writes the advice about one secret for a user who can reach Vault, but not the swarm.
 
     Attributes:
         good: The version of the path that ``vault kv rollback`` can restore, if any.
-        requests: None without ``vault.requests``.
+        requests: The KV path to which the user can write requests; None if ``vault.requests`` is
+            not configured.
     """
 
     condition: Condition
@@ -111,8 +115,9 @@ class VaultUserAdviser:
         """Return the advice on the secret's most pressing problem.
 
         Args:
-            holds: The reasons of the secret's lasting holds, which a worse condition may hide.
-            awaited: The steps for each ``Obstacle`` of the secret's rotation.
+            holds: The reasons for which the secret is held until somebody acts. Its condition may
+                show a worse problem instead.
+            awaited: For each thing that the secret's rotation waits for, the steps that remove it.
         """
         condition = self.condition
         gates = [
@@ -206,10 +211,11 @@ class VaultUserAdviser:
         return None
 
     def _request(self, step: Step, command: Command) -> str | None:
-        """Return a step's sentence with the Vault write that replaces its ``vault-bridge`` command.
+        """Return the sentence for a step, with a write to Vault in place of its bridge command.
 
-        The write goes to the path of ``lease.rotate_on`` or ``vault.requests``. The result is None
-        if neither path can stand in for the command.
+        The user cannot run ``vault-bridge``, but can request the same by writing to the path in
+        ``lease.rotate_on`` or ``vault.requests``. The result is None if neither path accepts this
+        command.
         """
         condition = self.condition
         rotate_on = self.secret.lease.rotate_on if self.secret else None
@@ -227,7 +233,7 @@ class VaultUserAdviser:
 
 
 def _cause_of_steps(condition: Condition, gates: list[Reason]) -> Reason | None:
-    """Return the reason from which the next steps follow; None if nobody has to act."""
+    """Choose the reason that the advice on a secret should address; None if nobody has to act."""
     is_stuck = condition.state in (State.HELD, State.DEGRADED)
     if is_stuck or condition.cause or condition.reason == Reason.STALE_DEPLOY:
         return condition.root_reason

@@ -36,7 +36,7 @@ _NO_MEMORY = Memory()
 
 
 class ChangeTracker:
-    """Compares each cycle with the last one that it was given, to find the affected secrets.
+    """Finds the secrets whose status may have changed, by comparing a cycle with an earlier one.
 
     The caller may skip any number of cycles.
     """
@@ -49,7 +49,9 @@ class ChangeTracker:
     def changed_objects(
         self, resolved: Desired, world: World, plan: Plan, also: set[Key]
     ) -> LinkedObjects | None:
-        """Return the secrets and services that changes since the last call affect; None for all.
+        """Return the secrets and services that are affected by changes since the previous call.
+
+        None means that all of them are affected.
 
         A secret's status depends only on its own services. Say that many services share `tls`, and
         one of them changes. That affects `tls`, but not the other secrets of the remaining
@@ -93,7 +95,7 @@ class ChangeTracker:
                 self._deletion_times[source] = times
 
     def _deleted_between(self, earlier: float, later: float) -> Iterator[Source]:
-        """Yield the paths of which ``delete_version_after`` has hidden a version."""
+        """Yield the KV paths with a version whose deletion time lies between the two times."""
         for source, times in self._deletion_times.items():
             if any((at <= earlier) != (at <= later) for at in times):
                 yield source

@@ -107,11 +107,14 @@ def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, rest
 def former_value_state(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> FormerValueState:
-    """Return whether the value that services had before ``complete`` may be revoked.
+    """Return whether the value that services had before their present version may be revoked.
 
     Only "unused" means yes. "in use" means that the value may still be needed, "unchanged" that
     ``complete`` has the same value. "none" means that no former version is known, or that no
     service uses the KV secret and no alias holds a former version.
+
+    Args:
+        complete: The version that all services run and are healthy on; None if there is none.
     """
     if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
@@ -152,11 +155,14 @@ def _had_a_generation_before(version: SecretVersion) -> bool:
 def replaced_number(
     complete: SecretVersion | None, versions: Sequence[SecretVersion]
 ) -> int | None:
-    """Return the number of the version whose value ``complete`` has replaced.
+    """Return the number of the version whose value the latest finished rotation has replaced.
 
     That is the latest working version with a different value. The result is None if there is no
     such version, or if its number would mislead: it is hand-made, comes from another path, or is
     from before the path was deleted and created again.
+
+    Args:
+        complete: The version that all services run and are healthy on; None if there is none.
     """
     if complete is None:
         return None
@@ -182,6 +188,9 @@ def value_before_latest_rotation(
 
     If v2 changed the value and v3 repeats v2, the answer is about the value of v1. Only "unused"
     means yes.
+
+    Args:
+        complete: The version that all services run and are healthy on; None if there is none.
     """
     if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
@@ -193,7 +202,11 @@ def value_before_latest_rotation(
 def versions_not_yet_revocable(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
-    """Return the versions whose value differs from that of ``complete`` and must stay valid."""
+    """Return the versions whose value differs from the present one, and must still stay valid.
+
+    Args:
+        complete: The present version, which all services run and are healthy on.
+    """
     same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     needed = ids_with_needed_value(complete, others, swarm, swarm.as_of)
@@ -212,9 +225,10 @@ def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, 
 
 
 def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the versions with the value of ``complete``, including `resync`'s copies.
+    """Return the ids of all versions that have the same value as the version ``complete``.
 
-    Values that differ only in a trailing newline count as the same.
+    That includes further Docker secrets which the command ``resync`` has made of the same Vault
+    version. Values that differ only in a trailing newline count as the same.
     """
     copies = [version for version in versions if version.identity == complete.identity]
     return set[str]().union(*(same_value_ids(copy, versions) for copy in copies))
@@ -231,14 +245,14 @@ def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collect
 
 
 def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool:
-    """Return whether it is too early to report a KV version as failed.
+    """Return whether a KV version's failure must not be reported yet, as during its rollback.
 
-    That is so while all services on which the version failed are still rolling back. For a version
-    that is quarantined for all services, one service that is rolling back is enough. It is also so
-    in a cycle that withdraws the blame from the version.
+    Until a service has shown that it works without the version, ``wait`` must not advise a return
+    to the former value, which may have been revoked.
 
-    Until a service has shown that it works without the version, `wait` must not advise a return to
-    the former value, which may be revoked.
+    So the report waits while all services on which the version failed are still rolling back. If
+    the version is quarantined for all services, it waits while any service is rolling back. It also
+    waits in a cycle that decides that the service, not the version, was at fault.
     """
     if failed.leased:
         return False

@@ -81,10 +81,12 @@ class SecretStatus:
         complete: The version that every task has and is healthy on.
         former: State of the value that the current version replaces.
         kind: Source type, as in ``status --json``.
-        since: The first of the versions up to the current one that all have the same content.
+        since: The version that first had the current content. If v2 changed the value, and v3 and
+            v4 repeat it, this is v2.
         before_since: State of the value that ``since`` replaced.
-        through: The last version with the content of ``since`` that was mirrored before the
-            rotation to that content was confirmed; None if unknown.
+        through: The last version that repeats the content of ``since`` and still belongs to the
+            same rotation, because it was mirrored before that rotation was confirmed; None if
+            unknown.
         fields: The fields of a KV source that the secret is made from; empty if it may use all.
         resumes: When a held rollout continues by itself, as when a window opens; RFC 3339.
         certificates: Newest first.
@@ -94,8 +96,8 @@ class SecretStatus:
         cause: The reason from which ``to_do`` follows; None from an older bridge.
         error: Only the cause of a failure, without the part of ``message`` that ``summary`` has.
         replaced: The version whose value ``former`` is about, if its number is unambiguous.
-        freed: All values that the latest rotation has freed; empty until it has, if they are
-            unknown, and from an older bridge.
+        freed: All values that may be revoked after the latest rotation; empty until they may, if
+            they are unknown, and from an older bridge.
         vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
             None if the version number is enough to identify the Docker secret.
         answers: Which write to ``rotate_on`` each credential fulfils. An entry has the credential's
@@ -216,7 +218,8 @@ class Index:
 
     Attributes:
         paths: The names of the secrets, by ``MOUNT/PATH``.
-        unresolved: The reason for each requested name without a secret, and each failing tree.
+        unresolved: By name, the reason why a secret that a service asks for is not mirrored, or why
+            a tree fails.
     """
 
     paths: dict[str, tuple[str, ...]]
@@ -244,7 +247,8 @@ class HeartbeatDocument:
             ``Conflict``.
         writer: A random id of the writing process.
         outdated: The keys of the documents that are not up to date, or ``ALL``.
-        index_version: Makes the heartbeat change with the index, so readers may cache that.
+        index_version: Changes whenever the index of mirrored paths does, so readers may cache the
+            index.
         deadline: In an outage of the swarm, when the first credential in use expires; RFC 3339.
         pages: The number of pages; 0 while one is outdated, None from a bridge that writes none.
         poll_period: Seconds between two reads of a KV path at rest; None from an older bridge.
@@ -276,9 +280,10 @@ _T = TypeVar("_T")
 
 
 def pack_as_string(data: object) -> dict[str, str]:
-    """Return a document's data as one string, which ``parse`` accepts too.
+    """Serialize a document into a single string field, a form that ``parse`` accepts too.
 
-    OpenBao refuses a request with over 1,000 strings, and audit logs have a hash for each string.
+    Many separate strings are a problem: OpenBao refuses a request with over 1,000 of them, and
+    Vault's audit log stores a hash for each.
     """
     return {_PACKED: json.dumps(data, separators=(",", ":"))}
 

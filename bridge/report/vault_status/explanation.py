@@ -22,7 +22,7 @@ _HELD_BACK = re.compile(
 
 
 def summary_with_message(summary: str, message: str, state: str) -> str:
-    """Return a summary, followed by the bridge's message: a cause, or a rollout's progress."""
+    """Append the bridge's message, a cause or a rollout's progress, to a secret's summary line."""
     if not message:
         return summary
     message = translate_engine_phrases(message)  # an older bridge may have written it

@@ -17,9 +17,12 @@ from bridge.report.vault_status.documents import FreedValue
 def values_freed_by(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[FreedValue, ...]:
-    """Return the former values that ``complete`` has replaced; empty if they are not known.
+    """Return the former values that may be revoked after a rotation; empty if they are not known.
 
     The caller must have checked that none of the former values is still needed.
+
+    Args:
+        complete: The version that has replaced them, and that all services now run.
     """
     same = ids_with_same_value(complete, versions)
     good = [version for version in versions if version.counts_as_working and version.id not in same]
@@ -45,7 +48,12 @@ def values_freed_by(
 def _last_retired_versions(
     complete: SecretVersion, good: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
-    """Return the last good version, and those that were declared unused together with it."""
+    """Return the newest replaced version, and any older ones declared unused at the same time.
+
+    Args:
+        complete: The version that all services now run.
+        good: The working versions with a different value, newest first.
+    """
     if not good:
         return []
     last, *older = good

@@ -53,14 +53,20 @@ class InstanceListing:
 def listing_from_pages(
     name: str, instance: InstanceDocuments, pages: Sequence[RowPage]
 ) -> InstanceListing:
-    """Return an instance's listing from its pages of rows. ``pages`` must hold all of them."""
+    """Build the result of ``list`` for an instance from the rows that its bridge stored in Vault.
+
+    The rows are spread over several documents, called pages. ``pages`` must hold all of them.
+    """
     is_vouched_for = instance.heartbeat and instance.heartbeat.pages == len(pages)
     rows = (row for page in pages for row in page.rows)
     return _listing(name, instance, rows, None if is_vouched_for else UPDATING)
 
 
 def listing_from_documents(name: str, instance: InstanceDocuments) -> InstanceListing:
-    """Return the listing of an instance without pages, from the document of each secret."""
+    """Build the result of ``list`` for an instance from the status document of each secret.
+
+    This is for an instance that has no ready-made pages of rows in Vault.
+    """
     heartbeat, index = instance.heartbeat, instance.index
     rows = []
     for secret, status in instance.secrets.items():
@@ -101,10 +107,10 @@ def _listing(
 
 
 def _as_unconfirmed_row(row: SecretRow, state: str, verdict: WaitVerdict, now: float) -> SecretRow:
-    """Return a row that the heartbeat does not confirm, with the verdict in place of its status.
+    """Mark a row of ``list`` as possibly out of date, since the heartbeat does not confirm it.
 
-    The last known versions and dates stay. Anything that would say that the secret is fine is
-    removed.
+    The row gets ``state``, and the message and advice of ``verdict``, which say why. The last known
+    versions and dates stay. Anything that would say that the secret is fine is removed.
     """
     overdue = row.overdue or parse_seconds(row.overdue_at or "", inf) <= now
     return replace(
@@ -126,19 +132,19 @@ def unreadable_listing(name: str, verdict: WaitVerdict) -> InstanceListing:
 
 
 def with_only_overdue_rows(listing: InstanceListing) -> InstanceListing:
-    """Return the listing with only the secrets that are overdue, or may be.
+    """Return the listing with only the secrets that are older than their ``max_age``, or may be.
 
-    If the instance is absent or unconfirmed, only the secrets that are known to be overdue stay.
-    The listing's own state then says that the others are in doubt.
+    If the instance's bridge is absent or its status is out of date, only the secrets that are known
+    to be too old stay. The listing's own state then says that the others are in doubt.
     """
     shown = (True, None) if listing.state == RUNNING else (True,)
     return replace(listing, rows=tuple(row for row in listing.rows if row.overdue in shown))
 
 
 def rows_of(listing: InstanceListing) -> tuple[SecretRow, ...]:
-    """Return the rows to print for an instance.
+    """Return the rows that ``list`` prints for an instance.
 
-    An absent or unconfirmed instance without rows gets one row that shows its state.
+    If there are none, and the bridge is absent or its status is out of date, one row says so.
     """
     if listing.rows or listing.state == RUNNING:
         return listing.rows

@@ -45,7 +45,7 @@ _END_OF_CLAUSE = re.compile(r"[:;,.] | [`(]")
 
 
 def json_of(listings: Sequence[InstanceListing]) -> dict[str, Any]:
-    """Return the documented shape of ``list --json``."""
+    """Return the JSON document that ``list --json`` prints."""
     instances = [
         {
             "name": listing.name,
@@ -63,7 +63,7 @@ def json_of(listings: Sequence[InstanceListing]) -> dict[str, Any]:
 
 
 def csv_of(listings: Sequence[InstanceListing]) -> str:
-    """Return CSV with a header."""
+    """Return the rows of ``list`` as CSV, with a header line."""
     records = (_record(listing, row) for listing in listings for row in rows_of(listing))
     return encode.csv_text([COLUMNS, *(map(_cell, record.values()) for record in records)])
 
@@ -79,7 +79,10 @@ def _cell(value: object) -> str:
 
 
 def notes_on_max_age(listings: Sequence[InstanceListing]) -> Iterator[str]:
-    """Yield a line per instance with the secrets that lack ``max_age``, so are never overdue."""
+    """Yield a line for each instance that names its secrets without ``max_age``.
+
+    Those secrets are never reported as overdue, however old they are.
+    """
     for listing in listings:
         if listing.state != RUNNING:
             continue
@@ -172,7 +175,7 @@ def _next_step(row: SecretRow, now: float) -> str:
 
 
 def _needs_a_step(row: SecretRow) -> bool:
-    """Return whether somebody has to act; ``next_step`` is empty if all steps are optional."""
+    """Return whether somebody has to act on a row's secret. Optional advice does not count."""
     return bool(row.to_do if row.next_step is None else row.next_step)
 
 

@@ -40,10 +40,10 @@ def with_next_read(
     *,
     started: float,
 ) -> WaitVerdict:
-    """Add the time of the bridge's next read to a verdict that this read may change.
+    """Add to a result of ``wait`` when the bridge next reads the path, if that may change it.
 
-    A hold that the next read may lift, as for a denied path or a deleted version, counts as
-    unconfirmed until the bridge has had time to read the path again.
+    Some holds, as for a denied path or a deleted version, may be gone at the next read. Such a hold
+    is reported as ``UNCONFIRMED`` until the bridge has had time to read the path again.
 
     Args:
         started: When ``wait`` began.

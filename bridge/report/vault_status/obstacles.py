@@ -51,7 +51,10 @@ def _obstacle(text: str, *steps: Step, holds: bool = False) -> Obstacle:
 
 
 def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield an obstacle for each missing service, and each job that an update would run again."""
+    """Yield the reasons why a rotation waits for a service: it is missing, or it is a job.
+
+    A job counts only if updating it would run it again.
+    """
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
         yield _obstacle(f"the listed service {name} does not exist", *steps, holds=True)
@@ -75,9 +78,10 @@ def jobs_at_zero_notes(condition: Condition, swarm: SwarmView) -> Iterator[Obsta
 
 
 def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield a note for each service whose exits with 0 pass only because it seems to be a worker.
+    """Yield a note for each service on a version that is only guessed to be a worker.
 
-    The note does not delay the rotation. It asks the user to read the service's log before revoking
+    Its tasks exit with 0, and only that guess keeps the exits from counting as failures. The note
+    does not delay the rotation. It asks the user to read the service's log before revoking
     anything.
     """
     users = swarm.services_by_secret.get(complete.id, ())
@@ -91,9 +95,10 @@ def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[
 def untried_service_obstacles(
     newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[Obstacle]:
-    """Yield obstacles for the services that must run a new version, but have 0 replicas.
+    """Yield the reasons why a rotation waits for services that have 0 replicas.
 
-    Each of these services takes a file that no task has run, so the version cannot become good.
+    Each of these services uses a file of the new version that no task has run with yet. The version
+    cannot become good until one has.
     """
     if newest.is_rollout_complete:
         return
@@ -113,7 +118,7 @@ def untried_service_obstacles(
 
 
 def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield an obstacle while tasks must still stay up to show that they do not crash in a loop.
+    """Yield why a rotation waits, if its tasks must stay up longer to rule out a crash loop.
 
     Either the tasks did crash repeatedly, or Swarm's task history is too short to tell.
     """
@@ -140,10 +145,11 @@ def former_version_obstacles(
     swarm: SwarmView,
     configured: Collection[str] = (),
 ) -> Iterator[Obstacle]:
-    """Yield why former versions are still needed, although all services run ``complete``.
+    """Yield why former versions are still needed, although all services run the new version.
 
     Args:
         configured: The names of the secrets whose aliases the bridge switches.
+        complete: The new version.
     """
     if swarm.has_unparsed_objects:
         for hold in unparsed_object_holds(swarm):
@@ -192,7 +198,7 @@ def _other_secret_obstacles(
 
 
 def hand_made_uses_obstacle(condition: Condition) -> Obstacle:
-    """Return the obstacle that hand-made Docker secrets in use may hold the former value.
+    """Return why a former value cannot be revoked: a hand-made Docker secret may still hold it.
 
     It names the secret's own hand-made Docker secrets. If there are none, it names those of other
     secrets from the same Vault path.
@@ -217,7 +223,7 @@ def hand_made_uses_obstacle(condition: Condition) -> Obstacle:
 
 
 def hand_made_obstacle(names: Sequence[str], services: Sequence[str]) -> Obstacle:
-    """Return the obstacle of hand-made Docker secrets that services or tasks still use."""
+    """Return the reason to wait while services or tasks still use hand-made Docker secrets."""
     text = (
         f"the hand-made {abbreviated_list(sorted(names))} is still used by "
         f"{abbreviated_list(services) or 'a task'}"
@@ -236,7 +242,10 @@ def hand_made_obstacle(names: Sequence[str], services: Sequence[str]) -> Obstacl
 
 
 def hand_made_alias_obstacle(names: Sequence[str], condition: Condition) -> Obstacle:
-    """Return the obstacle of hand-made Docker secrets that have the names of aliases."""
+    """Return the reason to wait while a hand-made Docker secret has the name of an alias.
+
+    Any deploy may then give services that Docker secret, which may hold the former value.
+    """
     text = (
         f"any deploy may bring the hand-made {abbreviated_list(sorted(names))}, "
         "which may be the former value"
@@ -248,7 +257,10 @@ def hand_made_alias_obstacle(names: Sequence[str], condition: Condition) -> Obst
 def _other_secrets_versions_in_use(
     former: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
-    """Return the versions of other secrets that are in use and mirror the same former value."""
+    """Return the versions in use that mirror the same Vault versions as those in ``former``.
+
+    They belong to other secrets that were mirrored from the same path.
+    """
     shared = {
         version.identity
         for version in former

@@ -27,7 +27,7 @@ _MAX_MESSAGE = 1000
 
 @dataclass(frozen=True, slots=True)
 class MeasuredRow:
-    """A row with the checksum of its secret's name, and its size in bytes."""
+    """A row of ``list``, with its size in bytes and a checksum of its name to select its page."""
 
     row: SecretRow
     checksum: int
@@ -35,7 +35,10 @@ class MeasuredRow:
 
 
 def row_of(name: str, status: SecretStatus) -> SecretRow:
-    """Return a secret's row. The document may be an older bridge's, with fewer fields."""
+    """Return a secret's row for ``list``, built from its status document.
+
+    The document may have been written by an older bridge, and so lack some fields.
+    """
     state, reason = _state(status)
     return SecretRow(
         secret=name,
@@ -76,13 +79,13 @@ def unresolved_row(condition: Condition) -> SecretRow:
 
 
 def instance_row(hold: Hold) -> SecretRow:
-    """Return the row for a hold on all secrets. The row's secret name is empty."""
+    """Return the row of ``list`` for a hold of the whole instance. Its secret name is empty."""
     row = unresolved_row(condition_of_instance(hold))
     return replace(row, summary=f"the whole instance is held ({hold.reason})")
 
 
 def paginate(rows: Sequence[SecretRow]) -> dict[str, RowPage]:
-    """Distribute the rows over pages, and return the pages by their path in Vault.
+    """Split the rows of ``list`` into documents, called pages, and return them by Vault path.
 
     A checksum of the secret's name selects a row's page, so a changed row rewrites only one page.
     """
@@ -90,16 +93,16 @@ def paginate(rows: Sequence[SecretRow]) -> dict[str, RowPage]:
 
 
 def measure_row(row: SecretRow) -> MeasuredRow:
-    """Return a row with its checksum and its size in bytes.
+    """Compute a row's size in bytes, and the checksum of its name, which pagination needs.
 
-    Measuring takes far longer than paginating, so callers keep the result while the row is
+    This takes far longer than the pagination itself, so callers keep the result while the row is
     unchanged.
     """
     return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _size(row))
 
 
 def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
-    """Distribute rows that are measured already over pages, and return the pages by their path."""
+    """Split rows whose sizes are already known into pages, and return the pages by Vault path."""
     count = 1
     while count < len(rows) and _largest_page(rows, count) > MAX_PAGE_BYTES:
         count *= 2

@@ -68,13 +68,13 @@ _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
 
 @dataclass(frozen=True, slots=True)
 class StatusDocuments:
-    """The documents and annotations that Vault should have.
+    """The status that the bridge should publish in Vault after a cycle.
 
     Attributes:
         documents: By path below the instance. A value is None if the secret's source was not read.
             The stored document then stays, so that a restart does not rewrite every document,
             but the heartbeat lists it as outdated.
-        annotations: The summary of each KV source that exists.
+        annotations: For each KV source that exists, the summary to write into its metadata.
         pages: The rows of ``list``, by path below the instance; empty while a source is unread.
     """
 
@@ -115,7 +115,7 @@ class StatusDocumentBuilder:
     """Builds the status documents cycle after cycle, and rebuilds only those that may change.
 
     Args:
-        annotates: Whether annotations are wanted.
+        annotates: Whether to also build the summaries for the metadata of the KV sources.
     """
 
     def __init__(self, *, annotates: bool = True) -> None:
@@ -132,10 +132,11 @@ class StatusDocumentBuilder:
         *,
         requests: RequestSettings | None = None,
     ) -> StatusDocuments:
-        """Return the status documents after a cycle, equal to ``build_status_documents``'s.
+        """Return the status documents after a cycle, reusing those that have not changed.
 
-        A document that no change affects is the same object as in the previous call. If no change
-        affects any document, so is the whole result.
+        The result equals that of a full build with ``build_status_documents``. An unaffected
+        document is the same object as in the previous call. If no document is affected, the whole
+        result is the same object.
         """
         latest, self._latest = self._latest, None  # after an error, nothing is reused
         if latest is None or latest.requests != requests:
@@ -202,7 +203,10 @@ class StatusDocumentBuilder:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class _LatestBuild:
-    """The previous result of the builder, with the inputs that ``ChangeTracker`` does not watch."""
+    """The status documents that were built last, and some inputs that they were built from.
+
+    The builder compares these inputs itself, because ``ChangeTracker`` does not watch them.
+    """
 
     projection: StatusDocuments
     assembled_from: object
@@ -221,7 +225,10 @@ def _entries(
     conditions: Sequence[Condition],
     requests: RequestSettings | None,
 ) -> dict[str, _Entry]:
-    """Build the entry of each secret that is configured or still has versions, by secret name."""
+    """Build each secret's status document, row for ``list`` and Vault paths, by secret name.
+
+    A secret is included if it is configured, or still has versions in the swarm.
+    """
     inbox = advice.RequestPath(requests, desired.instance, world.swarm.pauses) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
     causes, holds = _reasons_not_mirrored(plan), _holds_of_rotations(plan)
@@ -380,7 +387,7 @@ class _SecretInCycle:
                 yield _path(source)
 
     def status(self, plan: Plan) -> SecretStatus:
-        """Return the secret's document."""
+        """Return the secret's status document, including the advice on what to do next."""
         status, waits_for = self._with_hand_made(*self._status_and_obstacles(plan))
         reader = advice.VaultUserAdviser(
             self.condition, self.desired, self._restorable_version(), self.requests
@@ -399,9 +406,9 @@ class _SecretInCycle:
     ) -> tuple[SecretStatus, list[Obstacle]]:
         """Report the former value as in use if a hand-made Docker secret may still hold it.
 
-        No version is complete while a service uses one of this secret's own hand-made Docker
-        secrets. If the rollout is otherwise idle, the hand-made Docker secrets become its only
-        obstacle.
+        While a service uses one of this secret's own hand-made Docker secrets, no version is
+        reported as fully rolled out. If the rollout is otherwise idle, the hand-made Docker secrets
+        replace ``waits_for`` as the only thing that the rotation waits for.
         """
         condition = self.condition
         if not condition.hand_made:
@@ -516,18 +523,19 @@ class _SecretInCycle:
         return tuple(sorted(fields_used(self.desired.content) or ()))
 
     def _error(self) -> str:
-        """Return the bare cause of the failure that the secret's message reports, if any."""
+        """Return only the error behind the failure in the secret's message; empty if none."""
         message = self.condition.message
         return next((s.error for s in self.condition.services if s.message == message), "")
 
     def _answered_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
     ) -> Iterator[Version]:
-        """Yield for each relevant credential the last write to ``rotate_on`` that it fulfils.
+        """Yield for some credentials the latest rotation request that each one fulfils.
 
-        The relevant credentials are ``newest``, ``complete`` and the failed ones. Each result has
-        the credential's number and the write's ``created_time``. The bridge issues credentials by
-        the same rule, so `wait` cannot disagree with the bridge.
+        A rotation request is a write to the KV path in ``rotate_on``. The credentials are the
+        newest one, the fully rolled out one (``complete``), and those that failed. Each result has
+        the credential's number and the write's ``created_time``. The bridge uses the same rule to
+        decide when to issue a credential, so ``wait`` cannot disagree with the bridge.
         """
         path = self.rotate_on
         document = self.world.vault.result_for(path) if path else None

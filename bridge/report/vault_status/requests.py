@@ -18,13 +18,13 @@ REQUESTS = "requests"
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestsStatus:
-    """The document that says whether the bridge reads requests, and how it answered the latest.
+    """The document in Vault that says whether the bridge reads requests, and has its answers.
 
     Attributes:
         state: ``Reading``, ``Starting``, ``Unreadable`` or ``Off``.
         message: Why the state is not ``Reading``.
-        summary: The latest answer in one line. Recent answers for requests that Vault dropped
-            before the bridge read them come before it.
+        summary: The latest answer in one line. If Vault recently dropped requests before the bridge
+            read them, the answers that say so come first.
         answers: Newest first.
     """
 
@@ -36,7 +36,10 @@ class RequestsStatus:
 
 
 def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | None:
-    """Return the document ``requests``; None if ``vault.requests`` has never been in use."""
+    """Return the status document about operators' requests in Vault.
+
+    The result is None if ``vault.requests`` has never been in use.
+    """
     log = swarm.vault_requests
     if not configured and log.read_from is None:
         return None
@@ -79,7 +82,7 @@ def _state(log: RequestLog, *, configured: bool, has_state: bool) -> tuple[str, 
 
 
 def answer_line(answer: RequestAnswer) -> str:
-    """Return an answer in one line."""
+    """Return one line that names an operator's request and gives the bridge's answer to it."""
     details = ", by ".join(filter(None, (answer.request, answer.by)))
     subject = f"Request {answer.version}" + (f" ({details})" if details else "")
     return f"{subject} is {answer.result}: {answer.message}"

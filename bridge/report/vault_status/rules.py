@@ -37,7 +37,10 @@ def status_writer_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, .
 
 
 def status_reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the rules for ``list``, ``wait`` and the status. None gives access to a value."""
+    """Return the policy rules for reading the status in Vault, as ``list`` and ``wait`` do.
+
+    No rule gives access to a secret's value.
+    """
     status, trigger = vault.status, vault.trigger
     if status is None:
         return ()

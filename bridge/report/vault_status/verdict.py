@@ -83,14 +83,15 @@ class WaitVerdict:
         reached: Whether all tasks have the version, and only the former value is still in use.
         revocable_value_text: The words for the value that may be revoked now, such as ``v6``; else
             empty.
-        freed: Each value that may be revoked, where ``revocable_value_text`` has only the last
-            one's number; empty if the bridge does not list them.
+        freed: All values that may be revoked; empty if the bridge does not list them.
+            ``revocable_value_text`` names only the last of them.
         docker_name: The Docker secret that tasks have; None if the version number identifies it.
         keep_former: Whether the former value must stay valid unless the result is ``DONE``.
         is_imminent: Whether another verdict usually follows within moments.
         is_advancing: Whether a service rolls, bakes, or waits for its turn.
         steps: ``to_do`` with each step as a line; empty if it is not split.
-        at_first: The progress to show in place of ``message`` until the result has lasted.
+        at_first: A progress text that is shown in place of ``message`` while the result is still
+            new.
     """
 
     result: WaitResult
@@ -239,7 +240,12 @@ def _absent_bridge_advice(instance: InstanceDocuments) -> str:
 
 
 def outdated_document_verdict(heartbeat: HeartbeatDocument | None, key: str) -> WaitVerdict:
-    """Return the verdict for a document that is missing, or that the heartbeat calls outdated."""
+    """Return the result of ``wait`` when a status document is missing or out of date.
+
+    Args:
+        heartbeat: The bridge's heartbeat in Vault, which lists the documents that are out of date.
+        key: The document's path below the instance.
+    """
     if heartbeat is None or heartbeat.vouches_for(key):
         return WaitVerdict(WaitResult.AWAY, f"the document {key} is missing or not understood")
     if heartbeat.message:
@@ -264,7 +270,10 @@ def _covering_trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
 
 
 def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
-    """Yield the name and verdict of each secret that a tree has yet to mirror from a path."""
+    """Yield the secrets that a tree should create from a Vault path, but has not yet.
+
+    Each comes as its name, and the result that ``wait`` reports for it.
+    """
     for tree, name in _covering_trees(path, index):
         if name in index.unresolved or (tree.mirror_all and path not in index.paths):
             reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
@@ -279,7 +288,7 @@ def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdic
 
 
 def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
-    """Return whether the wanted version replaces, or may replace, a value in an instance."""
+    """Return whether the awaited version replaces, or may replace, any value in an instance."""
     statuses = filter(None, instance.secrets.values())
     return any(_replaces_a_value(goal, status) for status in statuses)
 
@@ -314,7 +323,10 @@ def _verdicts_by_secret(
 
 
 def _unfollowed_path_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
-    """Return the verdict on a secret that no longer follows the path; None if it does."""
+    """Return the result of ``wait`` if the secret is no longer configured with the awaited path.
+
+    The result is None if it still is.
+    """
     moved = goal.current is not None and goal.path not in (status.source, status.rotate_on)
     if status.reason == Reason.LEASE_ENDING and status.cause in NOT_CONFIGURED:
         return _verdict_from_status(WaitResult.HELD, status)
@@ -386,7 +398,7 @@ def _is_superseded(goal: WaitGoal, status: SecretStatus) -> bool:
 
 
 def _has_current_content(goal: WaitGoal, status: SecretStatus) -> bool:
-    """Return whether the wanted version and all after it have the same content."""
+    """Return whether the awaited version has the same content as all versions after it."""
     if status.since is None or goal.current is None or status.seen != goal.current:
         return False
     if goal.path == status.rotate_on:
@@ -414,9 +426,10 @@ def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueStat
 
 
 def _belongs_to_rotation(repeat: Version, status: SecretStatus) -> bool:
-    """Return whether a write that repeats the content of ``since`` is part of the same rotation.
+    """Return whether a version that repeats the current content is part of the latest rotation.
 
-    That is so if the bridge mirrored the repeat before the rotation to that content was confirmed.
+    Say that v2 changed the value, and v3 repeats it. v3 is part of v2's rotation if the bridge
+    mirrored v3 before that rotation was confirmed.
     """
     if not status.services:
         return False  # nothing ever confirms its rotation, so any later write would count
@@ -446,10 +459,10 @@ def _answers_request(credential: Version, request: Version, status: SecretStatus
 
 
 def _unread_version_verdict(unseen: str, status: SecretStatus) -> WaitVerdict:
-    """Return the verdict for a secret whose document has not seen Vault's current version.
+    """Return the result of ``wait`` while the bridge has not yet read Vault's current version.
 
-    Most of the document's holds are about an older version, and are ignored. Only the holds that
-    keep the bridge from reading Vault count.
+    Most holds in the status document are then about an older version, and are ignored. Only the
+    holds that keep the bridge from reading Vault count.
     """
     if status.reason in VAULT_UNAVAILABLE:
         return _verdict_from_status(WaitResult.AWAY, status)
@@ -542,7 +555,7 @@ def _incomplete_rotation_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVe
 
 
 def _is_issued(goal: WaitGoal, status: SecretStatus) -> bool:
-    """Return whether a credential was issued for the awaited request, even one not yet good."""
+    """Return whether a credential, good or not, was issued for the awaited rotation request."""
     return any(_answers_request(answer, goal.wanted, status) for answer in status.answers or ())
 
 

@@ -141,7 +141,11 @@ def _problem(status: SecretStatus, reason: Reason) -> str:
 
 
 def hidden_failures_suffix(condition: Condition) -> str:
-    """Return a suffix such as "; api is failing" for services whose state hides their failure."""
+    """Return a suffix such as "; api is failing" for the summary line of a secret.
+
+    It names the failing services whose own state shows something else. It is empty if there are
+    none.
+    """
     names = [service.name for service in condition.services if service.hidden_failure]
     if not names:
         return ""
@@ -182,9 +186,9 @@ def valid_certificates_suffix(status: SecretStatus) -> str:
 
 
 def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> SecretStatus:
-    """Return the status with the obstacles appended to its summary.
+    """Append the things that a rotation waits for to the summary line of a secret's status.
 
-    If the status has no ``to_do``, the obstacles' steps become its ``to_do``.
+    If the status has no advice in ``to_do`` yet, it gets the steps that remove those obstacles.
     """
     shown, hidden = obstacles[:MAX_OBSTACLES], len(obstacles[MAX_OBSTACLES:])
     texts = [obstacle.text for obstacle in shown] + ([f"and {hidden} more"] if hidden else [])
@@ -198,13 +202,13 @@ def _for_operators(obstacles: Sequence[Obstacle]) -> str:
 
 
 def hand_made_in_use_texts(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
-    """Return summary and next step while hand-made Docker secrets are in use."""
+    """Return the status summary and the advice while hand-made Docker secrets are in use."""
     obstacle = hand_made_obstacle(hand_made, services)
     return obstacle.text, _for_operators([obstacle])
 
 
 def hand_made_alias_texts(names: Sequence[str], condition: Condition) -> tuple[str, str]:
-    """Return summary and next step while hand-made Docker secrets have the names of aliases."""
+    """Return the status summary and the advice for a hand-made secret with the name of an alias."""
     obstacle = hand_made_alias_obstacle(names, condition)
     return obstacle.text, _for_operators([obstacle])
 
