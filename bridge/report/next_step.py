@@ -79,7 +79,7 @@ def with_deadline(step: str, condition: Condition) -> str:
     """Append a sentence on the expiry of the credential in use to the advice in ``step``.
 
     The sentence says when the credential expires, or that it is invalid already. Nothing is
-    appended if ``step`` is empty, or if the condition has no deadline.
+    appended if ``step`` is empty, or if the credential is valid and has no deadline.
     """
     if step and condition.has_lost_credential:
         return f"{step}. This is urgent: the credential in use is no longer valid"

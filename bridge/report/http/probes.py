@@ -150,8 +150,8 @@ def _notes(report: CycleReport | None) -> Iterator[str]:
 def failures(report: CycleReport) -> Iterator[str]:
     """Yield one message for each problem that needs an operator, without values or lease ids.
 
-    Every hold and every failure is such a problem, with three exceptions: a hold that an operator
-    asked for, a service that is not deployed yet, and an unavailable Vault.
+    Every failure is such a problem. So is every hold, unless it is a mere wait, an operator asked
+    for it, Vault is unavailable, or its cause is a service that is missing or wrongly labelled.
     """
     if report.plan is None:
         return

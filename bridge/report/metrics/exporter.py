@@ -112,7 +112,7 @@ class Metrics:
     def _count_completed(self, outcome: Outcome, report: CycleReport) -> None:
         """Update the metrics on rollouts and on the delay of rotations for a completed action.
 
-        The delay counts from when Vault created the version. None is recorded for a Docker secret
+        The delay counts from when Vault created the version. It is not recorded for a Docker secret
         that was created again, because its version was first mirrored long ago.
         """
         match outcome.action:

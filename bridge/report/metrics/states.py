@@ -26,8 +26,8 @@ from bridge.report.metrics.definitions import Metric
 class Lag:
     """How long after its creation in Vault a version reached each stage of its rotation.
 
-    The stages are: mirrored, on its first task, and on all tasks. Only those that this process has
-    measured are present.
+    The stages are: on its first task, and on all tasks. Only those that this process has measured
+    are present. The delay until mirroring is not kept here, since the Docker secret shows it.
 
     Attributes:
         rotation: Name of the version's rotation.

@@ -284,7 +284,10 @@ def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
 
 
 def _full_duration(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
-    """Return a credential's whole lifetime in seconds, to scale its progress bar; 0 if unknown."""
+    """Return the seconds that a credential's full lifetime bar stands for; 0 if unknown.
+
+    For a lease, that is the duration that the last renewal granted, not its whole lifetime.
+    """
     if lease.static:
         created = parse_seconds(version.identity.created)
         return (lease.lease_ends or 0.0) - created if created else 0.0

@@ -32,7 +32,7 @@ class InexpressiblePolicy(BridgeError):
 def policy_text(header: Iterable[str], rules: Iterable[Rule]) -> str:
     """Return a Vault policy in HCL, with the lines of ``header`` as comments at the top.
 
-    Raises ``InexpressiblePolicy`` if a rule cannot be written in HCL.
+    Raises ``InexpressiblePolicy`` if no policy can grant exactly the path of a rule.
     """
     lines = (*map(encode.comment, header), *_lines(tuple(rules)))
     return "".join(f"{line}\n" for line in lines)

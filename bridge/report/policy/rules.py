@@ -34,12 +34,12 @@ def custody_policy_name(vault: VaultSettings) -> str:
 
 
 def pipeline_policy_name(vault: VaultSettings) -> str:
-    """Return the policy name for a job, as in CI, that writes leased credentials to KV."""
+    """Return the policy name for a pipeline, as in CI, that writes leased credentials to KV."""
     return f"{vault.policy}-{PIPELINE}"
 
 
 def own_token_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
-    """Return the policy rules that let the bridge look up, renew and revoke its own token.
+    """Return the policy rules that let the bridge inspect, renew and revoke its own token.
 
     Vault's ``default`` policy grants these rights too, but a role may lack that policy. It does not
     grant the lookup of the AppRole's secret id, which is the last rule for that login method.
@@ -294,11 +294,11 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
 
 
 def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the policy for an external job, such as CI, that writes leased credentials to KV.
+    """Return the policy for a pipeline, as in CI, that writes leased credentials to KV.
 
-    The job can neither read the KV path nor create a credential with its own token: it must create
-    a custody token for each credential. The result is empty if no secret gets its lease this way,
-    or if custody tokens are not used.
+    The pipeline can neither read the KV path nor create a credential with its own token: it must
+    create a custody token for each credential. The result is empty if no secret gets its lease this
+    way, or if custody tokens are not used.
     """
     leased = [secret for secret in desired.secrets if secret.content.lease]
     if not leased or vault.custody is None:

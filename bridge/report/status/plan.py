@@ -270,7 +270,7 @@ def _with_steps(
 ) -> Iterator[TerminalRow]:
     """Yield a row for each group of similar holds, followed by a row with its "To do" advice.
 
-    Advice that an earlier group has already shown is not repeated.
+    Advice that an earlier group has already shown is not repeated, and a mere wait gets none.
     """
     conditions = {condition.name: condition for condition in forecast.conditions}
     given = {""}

@@ -394,9 +394,8 @@ def lease_step_reason(lease: LeaseCondition) -> str:
 def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
     """Return when a lease reaches its maximum TTL, and when its custody token expires.
 
-    Each result is a pair of a description and a time.
-
-    The result is empty for a lease that is being retired.
+    Each result is a pair of a description and a time. There are none for a lease that is being
+    retired.
     """
     limits: list[tuple[str, float]] = []
     if lease.retiring:

@@ -284,7 +284,7 @@ _QUEUED = (Reason.WAITING_FOR_TURN, Reason.NEW_VERSION)
 
 
 def _other_waits(conditions: Collection[Condition], rolls: Collection[str]) -> tuple[str, ...]:
-    """Return a line for each unfinished secret or service that the display does not yet show.
+    """Return a line for each ``Rolling`` secret or service that the display does not yet show.
 
     Running rollouts, and services that wait for their turn, have their own lines and are left out.
     """

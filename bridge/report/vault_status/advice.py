@@ -115,8 +115,8 @@ class VaultUserAdviser:
         """Return the advice on the secret's most pressing problem.
 
         Args:
-            holds: The reasons for which the secret is held until somebody acts. Its condition may
-                show a worse problem instead.
+            holds: The reasons of the secret's lasting holds, such as a pause or a closed window.
+                Its condition may show a worse problem instead.
             awaited: For each thing that the secret's rotation waits for, the steps that remove it.
         """
         condition = self.condition
@@ -213,9 +213,9 @@ class VaultUserAdviser:
     def _request(self, step: Step, command: Command) -> str | None:
         """Return the sentence for a step, with a write to Vault in place of its bridge command.
 
-        The user cannot run ``vault-bridge``, but can request the same by writing to the path in
-        ``lease.rotate_on`` or ``vault.requests``. The result is None if neither path accepts this
-        command.
+        That command needs access to the swarm, but the user can request the same by writing to the
+        path in ``lease.rotate_on`` or ``vault.requests``. The result is None if neither path
+        accepts this command.
         """
         condition = self.condition
         rotate_on = self.secret.lease.rotate_on if self.secret else None

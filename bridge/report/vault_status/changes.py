@@ -95,7 +95,10 @@ class ChangeTracker:
                 self._deletion_times[source] = times
 
     def _deleted_between(self, earlier: float, later: float) -> Iterator[Source]:
-        """Yield the KV paths with a version whose deletion time lies between the two times."""
+        """Yield the KV paths with a version whose deletion time lies between the two times.
+
+        ``delete_version_after`` hides a version at that time, without any change to the metadata.
+        """
         for source, times in self._deletion_times.items():
             if any((at <= earlier) != (at <= later) for at in times):
                 yield source

@@ -252,7 +252,7 @@ def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool
 
     So the report waits while all services on which the version failed are still rolling back. If
     the version is quarantined for all services, it waits while any service is rolling back. It also
-    waits in a cycle that decides that the service, not the version, was at fault.
+    waits in a cycle that withdraws the blame from the version, because the service is at fault.
     """
     if failed.leased:
         return False

@@ -78,7 +78,7 @@ def jobs_at_zero_notes(condition: Condition, swarm: SwarmView) -> Iterator[Obsta
 
 
 def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield a note for each service on a version that is only guessed to be a worker.
+    """Yield a note for each service that uses ``complete`` and is only guessed to be a worker.
 
     Its tasks exit with 0, and only that guess keeps the exits from counting as failures. The note
     does not delay the rotation. It asks the user to read the service's log before revoking
@@ -148,8 +148,8 @@ def former_version_obstacles(
     """Yield why former versions are still needed, although all services run the new version.
 
     Args:
-        configured: The names of the secrets whose aliases the bridge switches.
         complete: The new version.
+        configured: The names of the secrets whose aliases the bridge switches.
     """
     if swarm.has_unparsed_objects:
         for hold in unparsed_object_holds(swarm):

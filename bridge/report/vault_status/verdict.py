@@ -90,8 +90,8 @@ class WaitVerdict:
         is_imminent: Whether another verdict usually follows within moments.
         is_advancing: Whether a service rolls, bakes, or waits for its turn.
         steps: ``to_do`` with each step as a line; empty if it is not split.
-        at_first: A progress text that is shown in place of ``message`` while the result is still
-            new.
+        at_first: A progress text that is shown in place of ``message`` until the result has lasted
+            long enough to be final.
     """
 
     result: WaitResult
